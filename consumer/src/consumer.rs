@@ -130,12 +130,12 @@ impl Consumer {
     {
         let call = Handler {
             handle: handler,
-            within: self.timeout,
+            timeout: self.timeout,
         };
         self.check()?;
         if self.first_sequence.is_some() {
-            let wrong = "this setting requires a database to store the sequence numbers\nhint: use `run_in`";
-            return Err(StartError::Setting("first_sequence", wrong));
+            let message = "this setting requires a database to store the sequence numbers\nhint: use `run_in`";
+            return Err(StartError::Setting("first_sequence", message));
         }
         self.work(call, shutdown).await
     }
@@ -176,7 +176,7 @@ impl Consumer {
     {
         self.check()?;
         check_database(&mut database)?;
-        if let Some(reason) = database.horizon.objection(database.processed_ttl) {
+        if let Some(reason) = database.horizon.ttl_error(database.processed_ttl) {
             return Err(StartError::Ttl(reason));
         }
         self.breaker = self.breaker.within(self.backoff.attempts);
@@ -254,7 +254,7 @@ impl Consumer {
         });
         location
             .transpose()
-            .map_err(|wrong| StartError::Setting("payloads", wrong))
+            .map_err(|message| StartError::Setting("payloads", message))
     }
 
     fn check(&self) -> Result<(), StartError> {
@@ -274,7 +274,7 @@ impl Consumer {
             ("attempts", bounds::not_zero(&self.backoff.attempts)),
         ];
         let mut all = own.into_iter().chain(bounds::limits(&self.limits));
-        all.find_map(|(key, wrong)| Some(StartError::Setting(key, wrong?)))
+        all.find_map(|(key, message)| Some(StartError::Setting(key, message?)))
             .map_or(Ok(()), Err)
     }
 }
@@ -282,9 +282,9 @@ impl Consumer {
 /// Validates the database settings and converts the schema name to lowercase, as SQL does.
 fn check_database(database: &mut DatabaseSettings) -> Result<(), StartError> {
     let schema = schema_name(&database.schema);
-    database.schema = schema.map_err(|wrong| StartError::Setting("schema", wrong))?;
-    bounds::connections(database.max_connections).map_or(Ok(()), |wrong| {
-        Err(StartError::Setting("max_connections", wrong))
+    database.schema = schema.map_err(|message| StartError::Setting("schema", message))?;
+    bounds::connections(database.max_connections).map_or(Ok(()), |message| {
+        Err(StartError::Setting("max_connections", message))
     })
 }
 
@@ -293,19 +293,19 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_handler_of_more_than_12_hours_is_refused() {
+    async fn a_handler_timeout_above_12_hours_is_rejected() {
         let mut consumer = Consumer::new("http://127.0.0.1:1/0/events.fifo");
         consumer.timeout = Duration::from_hours(13);
-        let refused = consumer.run_until(|_| async { Ok(()) }, async {}).await;
-        let said = refused.unwrap_err().to_string();
+        let rejected = consumer.run_until(|_| async { Ok(()) }, async {}).await;
+        let message = rejected.unwrap_err().to_string();
         assert!(
-            said.starts_with("timeout: the value must not exceed 12 hours"),
-            "{said}"
+            message.starts_with("timeout: the value must not exceed 12 hours"),
+            "{message}"
         );
     }
 
     #[tokio::test]
-    async fn a_name_that_is_none_and_a_sequence_without_a_database_are_refused() {
+    async fn an_invalid_name_and_a_sequence_without_a_database_are_rejected() {
         let consumer = Consumer::new("http://127.0.0.1:1/0/events.fifo");
         assert_eq!(consumer.name, "handler", "stored rows have this name");
         for (name, first_sequence, expected) in [
@@ -317,22 +317,22 @@ mod tests {
                 first_sequence,
                 ..consumer.clone()
             };
-            let refused = consumer.run_until(|_| async { Ok(()) }, async {}).await;
-            let said = refused.unwrap_err().to_string();
-            assert!(said.contains(expected), "{said}");
+            let rejected = consumer.run_until(|_| async { Ok(()) }, async {}).await;
+            let message = rejected.unwrap_err().to_string();
+            assert!(message.contains(expected), "{message}");
         }
     }
 
     #[tokio::test]
-    async fn a_ttl_within_the_horizon_is_refused() {
+    async fn a_ttl_within_the_redelivery_horizon_is_rejected() {
         let consumer = Consumer::new("http://127.0.0.1:1/0/events.fifo");
         let mut database = DatabaseSettings::from_url("postgres://127.0.0.1:1/a").unwrap();
         database.processed_ttl = Duration::from_hours(24);
-        let refused = consumer.run_in_until(database, |_, _| Box::pin(async { Ok(()) }), async {});
-        let said = refused.await.unwrap_err().to_string();
+        let rejected = consumer.run_in_until(database, |_, _| Box::pin(async { Ok(()) }), async {});
+        let message = rejected.await.unwrap_err().to_string();
         assert!(
-            said.starts_with("processed_ttl: 1day is not longer than the 81days"),
-            "{said}"
+            message.starts_with("processed_ttl: 1day is not longer than the 81days"),
+            "{message}"
         );
     }
 }

@@ -221,9 +221,13 @@ pub mod parking {
     //! destinations have already received an unfinished event.
 
     pub use hookgate_delivery::parking::{
-        BacklogHandle, FINISHED, FailureRecord, Key, KeyState, ParkedEvent, ParkedTotals, Parking,
-        ParkingError, TAKEN, first,
+        BacklogHandle, FINISHED, FailureRecord, Key, KeyState, LEASE_DURATION, ParkedEvent,
+        ParkedTotals, Parking, ParkingError, first,
     };
+
+    /// The former name of [`LEASE_DURATION`].
+    #[deprecated(note = "renamed to `LEASE_DURATION`")]
+    pub const TAKEN: std::time::Duration = LEASE_DURATION;
 
     /// Former name of [`FailureRecord`].
     #[deprecated(note = "renamed to `FailureRecord`")]

@@ -184,7 +184,7 @@ pub fn run(command: Command, out: &mut dyn Write, err: &mut dyn Write) -> u8 {
     let out: &mut dyn Write = if is_endless {
         out
     } else {
-        &mut IgnoreBrokenPipe::of(out)
+        &mut IgnoreBrokenPipe::new(out)
     };
     match command {
         Command::Init(command) => init::run(&command, out, err),
@@ -215,9 +215,11 @@ pub fn run(command: Command, out: &mut dyn Write, err: &mut dyn Write) -> u8 {
         Command::Record(command) => exit_code(record::run(&command, out), err).max(FAILED),
         Command::Replay(command) => replay::run(&command, out, err),
         Command::Providers(command) => exit_code(providers::run(&command, out), err),
-        Command::Completions(command) => told(command.run(Cli::command(), out).map(|()| OK), err),
-        Command::Man(command) => told(command.run(Cli::command(), out).map(|()| OK), err),
-        Command::Plugin(command) => told(
+        Command::Completions(command) => {
+            report_result(command.run(Cli::command(), out).map(|()| OK), err)
+        }
+        Command::Man(command) => report_result(command.run(Cli::command(), out).map(|()| OK), err),
+        Command::Plugin(command) => report_result(
             plugin::run(command, out, err).map(plugin::CommandOutcome::exit_code),
             err,
         ),
@@ -225,8 +227,8 @@ pub fn run(command: Command, out: &mut dyn Write, err: &mut dyn Write) -> u8 {
 }
 
 /// Prints the error, if any, and returns the exit code.
-fn told(ended: Result<u8, impl std::fmt::Display>, err: &mut dyn Write) -> u8 {
-    ended.unwrap_or_else(|error| {
+fn report_result(result: Result<u8, impl std::fmt::Display>, err: &mut dyn Write) -> u8 {
+    result.unwrap_or_else(|error| {
         let _ = writeln!(err, "error: {error}");
         FAILED
     })

@@ -18,7 +18,7 @@ fn main() -> ExitCode {
     hookgate_backend::failpoint::setup();
     let cli = match Cli::try_parse() {
         Ok(cli) => cli,
-        Err(error) => return refuse(&error),
+        Err(error) => return report_usage_error(&error),
     };
     start_log(cli.log_format);
     let mut out = io::stdout();
@@ -36,7 +36,7 @@ fn main() -> ExitCode {
 
 /// Prints a usage error and returns its exit code. clap also returns `--help` and `--version` as errors, with exit code
 /// 0.
-fn refuse(error: &clap::Error) -> ExitCode {
+fn report_usage_error(error: &clap::Error) -> ExitCode {
     if error.use_stderr() && cli::wants_json(std::env::args_os()) {
         write_json(&error.render().to_string());
     } else {
@@ -67,6 +67,6 @@ fn start_log(format: LogFormat) {
     }
     if format == LogFormat::Json {
         // The default panic message would not be JSON.
-        panic::set_hook(Box::new(|what| write_json(&format!("error: {what}"))));
+        panic::set_hook(Box::new(|info| write_json(&format!("error: {info}"))));
     }
 }

@@ -24,9 +24,9 @@ pub async fn until_within<F: Future<Output = bool>>(
     mut condition: impl FnMut() -> F,
 ) {
     let wait = async {
-        let begun = Instant::now();
+        let started = Instant::now();
         while !condition().await {
-            pause(begun).await;
+            pause(started).await;
         }
     };
     let result = tokio::time::timeout(limit, wait).await;
@@ -40,12 +40,12 @@ pub async fn until_zero<F: Future<Output = usize>>(
     description: &str,
     mut remaining: impl FnMut() -> F,
 ) {
-    let begun = Instant::now();
+    let started = Instant::now();
     let mut minimum = usize::MAX;
     while minimum > 0 {
         let decrease = async {
             loop {
-                pause(begun).await;
+                pause(started).await;
                 let count = remaining().await;
                 if count < minimum {
                     break count;
@@ -58,7 +58,7 @@ pub async fn until_zero<F: Future<Output = usize>>(
     }
 }
 
-/// Sleeps between two checks of a wait that started at `begun`.
-async fn pause(begun: Instant) {
-    tokio::time::sleep((begun.elapsed() / 8).clamp(MIN_POLL, MAX_POLL)).await;
+/// Sleeps between two checks of a wait that started at `started`.
+async fn pause(started: Instant) {
+    tokio::time::sleep((started.elapsed() / 8).clamp(MIN_POLL, MAX_POLL)).await;
 }

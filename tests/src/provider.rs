@@ -47,11 +47,11 @@ impl Signed {
 
     /// Builds a POST request to `source`, which is given as `tenant/source`.
     pub fn post(source: &str, headers: &[(&str, &str)], body: impl Into<Bytes>) -> Self {
-        let own = |(name, value): &(&str, &str)| ((*name).to_owned(), (*value).to_owned());
+        let to_owned = |(name, value): &(&str, &str)| ((*name).to_owned(), (*value).to_owned());
         Self {
             method: "POST".into(),
             target: format!("/in/{source}"),
-            headers: headers.iter().map(own).collect(),
+            headers: headers.iter().map(to_owned).collect(),
             body: body.into(),
         }
     }

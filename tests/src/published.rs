@@ -152,10 +152,12 @@ fn write_secrets(
         }
     }
     // Add the other secrets that the manifest requires, even though this delivery does not use them.
-    let own = [secret_name(manifest, false), secret_name(manifest, true)];
+    let secret_names = [secret_name(manifest, false), secret_name(manifest, true)];
     for other in manifest["secrets"].as_array().into_iter().flatten() {
         let name = text(other, "name");
-        if other["required"] != false && !own.iter().any(|own| own == name) {
+        if other["required"] != false
+            && !secret_names.iter().any(|secret_names| secret_names == name)
+        {
             fs::write(directory.join("other"), "a secret that is not needed")?;
             let _ = writeln!(lines, "secrets.{name} = [\"file:secrets/other\"]");
         }
@@ -268,13 +270,13 @@ fn split_url(url: &str) -> (&str, &str) {
 
 fn delivery(source: &str, vector: &Value, query: &str) -> Signed {
     let headers = vector["headers"].as_object().into_iter().flatten();
-    let own = |(name, value): (&String, &Value)| {
+    let to_owned = |(name, value): (&String, &Value)| {
         (name.clone(), value.as_str().unwrap_or_default().to_owned())
     };
     Signed {
         method: vector["method"].as_str().unwrap_or("POST").to_owned(),
         target: format!("/in/{TENANT}/{source}{query}"),
-        headers: headers.map(own).collect(),
+        headers: headers.map(to_owned).collect(),
         body: body(vector),
     }
 }

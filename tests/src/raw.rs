@@ -39,10 +39,10 @@ impl RawResponse {
             .next()
             .and_then(|line| line.split(' ').nth(1)?.parse().ok());
         let headers = lines.filter_map(|line| line.split_once(':'));
-        let own = |(name, value): (&str, &str)| (name.to_lowercase(), value.trim().to_owned());
+        let to_owned = |(name, value): (&str, &str)| (name.to_lowercase(), value.trim().to_owned());
         Ok(Self {
             status: status.ok_or_else(cut)?,
-            headers: headers.map(own).collect(),
+            headers: headers.map(to_owned).collect(),
             body: body[4..].to_vec(),
         })
     }
@@ -79,7 +79,7 @@ pub async fn exchange_with_pause(
     first: &[u8],
     second: &[u8],
 ) -> io::Result<RawResponse> {
-    let talk = async {
+    let exchange = async {
         let mut stream = TcpStream::connect(to).await?;
         stream.write_all(first).await?;
         let mut output = Vec::new();
@@ -90,7 +90,7 @@ pub async fn exchange_with_pause(
         stream.read_to_end(&mut output).await?;
         io::Result::Ok(output)
     };
-    let output = timeout(DEADLINE, talk).await??;
+    let output = timeout(DEADLINE, exchange).await??;
     let response = RawResponse::parse(&output)?;
     match response.status {
         100 => RawResponse::parse(&response.body),

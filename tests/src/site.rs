@@ -37,12 +37,12 @@ impl Site {
 
     /// Creates a site that runs `hookgate` in `directory`, with additional environment variables.
     pub fn for_gateway(directory: TempDir, environment: &[(&str, &str)]) -> Self {
-        let own = |&(name, value): &(&str, &str)| (name.to_owned(), value.to_owned());
+        let to_owned = |&(name, value): &(&str, &str)| (name.to_owned(), value.to_owned());
         Self {
             directory: Arc::new(directory),
             config: String::new(),
             is_worker: false,
-            environment: environment.iter().map(own).collect(),
+            environment: environment.iter().map(to_owned).collect(),
         }
     }
 
@@ -70,8 +70,8 @@ impl Site {
         names.dedup();
         for section in names {
             let mut files = Vec::new();
-            let own = secrets.iter().filter(|(name, _)| *name == section);
-            for (n, (_, value)) in own.enumerate() {
+            let source_secrets = secrets.iter().filter(|(name, _)| *name == section);
+            for (n, (_, value)) in source_secrets.enumerate() {
                 let file = format!("{name}.{section}.{n}.key");
                 fs::write(self.path().join(&file), value).expect("a file");
                 files.push(format!("\"file:{file}\""));

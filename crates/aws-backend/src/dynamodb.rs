@@ -77,24 +77,24 @@ impl DynamoStore {
         }
     }
 
-    /// Writes a complete record if the existing one is absent or expired. If `over` is set, also overwrites a
+    /// Writes a complete record if the existing one is absent or expired. If `expected_generation` is set, also overwrites a
     /// `processing` record of that generation or a lower one.
     async fn put(
         &self,
         key: &str,
         claim: &Claim,
-        over: Option<u32>,
+        expected_generation: Option<u32>,
         now: u64,
     ) -> Result<(), WriteFailure> {
         let mut put = self
             .client
             .put_item()
             .table_name(&self.table)
-            .set_item(Some(record::of(key, claim)))
+            .set_item(Some(record::to_item(key, claim)))
             .expression_attribute_values(":now", number(now / 1000))
             .return_values_on_condition_check_failure(ReturnValuesOnConditionCheckFailure::AllOld);
         let mut condition = "attribute_not_exists(pk) OR expires_at <= :now".to_owned();
-        if let Some(generation) = over {
+        if let Some(generation) = expected_generation {
             condition += " OR (#state = :processing AND generation <= :generation)";
             put = put
                 .expression_attribute_names("#state", "state")
@@ -104,8 +104,8 @@ impl DynamoStore {
         let put = put.condition_expression(condition).send().await;
         put.map(drop)
             .map_err(|error| match error.as_service_error() {
-                Some(PutItemError::ConditionalCheckFailedException(refusal)) => {
-                    WriteFailure::Condition(refusal.item.clone())
+                Some(PutItemError::ConditionalCheckFailedException(rejection)) => {
+                    WriteFailure::Condition(rejection.item.clone())
                 }
                 _ => WriteFailure::Failed(failed(&error)),
             })
@@ -113,7 +113,12 @@ impl DynamoStore {
 
     /// Makes the delivery the owner of a `processing` record, provided that the record still has the token in `seen`.
     /// The group, queue, generation and time of the first claim are not changed.
-    async fn take_over(&self, key: &str, seen: &Claim, taken: &Claim) -> Result<(), WriteFailure> {
+    async fn take_over(
+        &self,
+        key: &str,
+        seen: &Claim,
+        new_claim: &Claim,
+    ) -> Result<(), WriteFailure> {
         let update = self
             .client
             .update_item()
@@ -125,15 +130,15 @@ impl DynamoStore {
             .condition_expression("#token = :seen AND #state = :processing")
             .expression_attribute_names("#token", "token")
             .expression_attribute_names("#state", "state")
-            .expression_attribute_values(":mine", record::token(taken.token))
+            .expression_attribute_values(":mine", record::token(new_claim.token))
             .expression_attribute_values(":seen", record::token(seen.token))
             .expression_attribute_values(":processing", text(record::PROCESSING))
-            .expression_attribute_values(":lease_until", number(taken.lease_until))
-            .expression_attribute_values(":expires_at", number(taken.expires_at))
+            .expression_attribute_values(":lease_until", number(new_claim.lease_until))
+            .expression_attribute_values(":expires_at", number(new_claim.expires_at))
             .return_values_on_condition_check_failure(ReturnValuesOnConditionCheckFailure::AllOld)
             .send()
             .await;
-        update.map(drop).map_err(|error| unwritten(&error))
+        update.map(drop).map_err(|error| write_failure(&error))
     }
 
     async fn delete(&self, key: &str, token: ClaimToken) -> Result<(), StoreError> {
@@ -158,7 +163,7 @@ impl DynamoStore {
     }
 
     async fn end_lease(&self, key: &str, token: ClaimToken) -> Result<(), StoreError> {
-        let ended = self
+        let result = self
             .client
             .update_item()
             .table_name(&self.table)
@@ -172,7 +177,7 @@ impl DynamoStore {
             .expression_attribute_values(":processing", text(record::PROCESSING))
             .send()
             .await;
-        match ended.map_err(|error| unwritten(&error)) {
+        match result.map_err(|error| write_failure(&error)) {
             Ok(_) | Err(WriteFailure::Condition(_)) => Ok(()),
             Err(WriteFailure::Failed(error)) => Err(error),
         }
@@ -191,7 +196,7 @@ impl ClaimStore for DynamoStore {
             let written = match &found {
                 // The record has this request's token, so an earlier attempt succeeded. The request is the owner,
                 // whatever lease that attempt wrote.
-                Some(mine) if mine.token == request.token => return Ok(claimed),
+                Some(own_claim) if own_claim.token == request.token => return Ok(claimed),
                 Some(other) if !other.is_expired(now) => {
                     self.take_over(&request.key, other, &record).await
                 }
@@ -213,28 +218,31 @@ impl ClaimStore for DynamoStore {
     async fn settle(&self, settlement: &Settlement) -> Result<Replication, StoreError> {
         let claim = &settlement.claim;
         let now = self.clock.wall_ms();
-        let over = Some(claim.generation);
-        match self.put(&settlement.key, claim, over, now).await {
-            Ok(()) | Err(WriteFailure::Condition(_)) => Ok(Replication::Safely),
+        let expected_generation = Some(claim.generation);
+        match self
+            .put(&settlement.key, claim, expected_generation, now)
+            .await
+        {
+            Ok(()) | Err(WriteFailure::Condition(_)) => Ok(Replication::Durable),
             Err(WriteFailure::Failed(error)) => Err(error),
         }
     }
 
-    async fn release(&self, key: &str, token: ClaimToken, how: Release) -> Result<(), StoreError> {
-        match how {
+    async fn release(&self, key: &str, token: ClaimToken, mode: Release) -> Result<(), StoreError> {
+        match mode {
             Release::Delete => self.delete(key, token).await,
             Release::EndLease => self.end_lease(key, token).await,
         }
     }
 
-    async fn forget(&self, key: &str, asked: &ReopenRequest) -> Result<bool, StoreError> {
+    async fn forget(&self, key: &str, request: &ReopenRequest) -> Result<bool, StoreError> {
         let now = self.clock.wall_ms();
-        let generation = asked.generation;
+        let generation = request.generation;
         let mut update =
             "SET #state = :processing, #token = :new, lease_until = :over, first_at = :now_ms, \
                           generation = :next"
                 .to_owned();
-        if asked.queue.is_some() {
+        if request.queue.is_some() {
             update += ", queue = :queue";
         }
         update += " REMOVE accepted_at, #response";
@@ -258,18 +266,18 @@ impl ClaimStore for DynamoStore {
             .expression_attribute_values(":now", number(now / 1000))
             .expression_attribute_values(":generation", number(generation))
             .expression_attribute_values(":next", number(generation.saturating_add(1)));
-        if let Some(queue) = &asked.queue {
+        if let Some(queue) = &request.queue {
             forget = forget.expression_attribute_values(":queue", text(queue));
         }
         let forgotten = forget.send().await;
-        match forgotten.map_err(|error| unwritten(&error)) {
+        match forgotten.map_err(|error| write_failure(&error)) {
             Ok(_) => Ok(true),
             Err(WriteFailure::Condition(_)) => Ok(false),
             Err(WriteFailure::Failed(error)) => Err(error),
         }
     }
 
-    async fn look(&self, key: &str) -> Result<Option<Claim>, StoreError> {
+    async fn get_claim(&self, key: &str) -> Result<Option<Claim>, StoreError> {
         let read = self
             .client
             .get_item()
@@ -285,10 +293,10 @@ impl ClaimStore for DynamoStore {
     }
 }
 
-fn unwritten(error: &SdkError<UpdateItemError, HttpResponse>) -> WriteFailure {
+fn write_failure(error: &SdkError<UpdateItemError, HttpResponse>) -> WriteFailure {
     match error.as_service_error() {
-        Some(UpdateItemError::ConditionalCheckFailedException(refusal)) => {
-            WriteFailure::Condition(refusal.item.clone())
+        Some(UpdateItemError::ConditionalCheckFailedException(rejection)) => {
+            WriteFailure::Condition(rejection.item.clone())
         }
         _ => WriteFailure::Failed(failed(error)),
     }
@@ -299,8 +307,8 @@ where
     E: aws_sdk_dynamodb::error::ProvideErrorMetadata + std::error::Error + 'static,
 {
     match aws::failure(error) {
-        CallFailure::Refused(why) => StoreError::Refused(why),
-        CallFailure::Busy(why) => StoreError::Busy(why),
-        CallFailure::Ambiguous(why) => StoreError::Ambiguous(why),
+        CallFailure::Rejected(reason) => StoreError::Refused(reason),
+        CallFailure::Busy(reason) => StoreError::Busy(reason),
+        CallFailure::Ambiguous(reason) => StoreError::Ambiguous(reason),
     }
 }

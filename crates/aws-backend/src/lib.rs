@@ -6,11 +6,11 @@ pub mod sqs;
 use hookgate_aws::CallFailure;
 use hookgate_backend::inspect::Finding;
 
-/// Creates an error finding, with a hint, for a failed AWS call. `what` names the attempted action and follows
+/// Creates an error finding, with a hint, for a failed AWS call. `action` names the attempted action and follows
 /// "cannot".
-fn aws_call_failed(what: &str, failure: &CallFailure) -> Finding {
-    let finding = Finding::error(format!("cannot {what}: {failure}")).hint(failure.hint());
-    if failure.passes() {
+fn aws_call_failed(action: &str, failure: &CallFailure) -> Finding {
+    let finding = Finding::error(format!("cannot {action}: {failure}")).hint(failure.hint());
+    if failure.is_transient() {
         finding.passing()
     } else {
         finding

@@ -80,7 +80,7 @@ pub struct SqsQueue {
     /// The queues of `settings.separate`.
     separate: Vec<SqsQueue>,
     /// The index in `separate` of each tenant that has such a queue.
-    separate_of: HashMap<String, usize>,
+    separate_by_tenant: HashMap<String, usize>,
 }
 
 impl SqsQueue {
@@ -94,19 +94,19 @@ impl SqsQueue {
                 settings.aws.proxy.clone(),
             ))
             .build();
-        let mut shared = Self::at(&Client::from_conf(config), settings, &settings.url);
+        let mut shared = Self::for_url(&Client::from_conf(config), settings, &settings.url);
         for (index, queue) in settings.separate.iter().enumerate() {
             shared
                 .separate
-                .push(Self::at(&shared.client, settings, &queue.url));
+                .push(Self::for_url(&shared.client, settings, &queue.url));
             shared
-                .separate_of
+                .separate_by_tenant
                 .extend(queue.tenants.iter().map(|tenant| (tenant.clone(), index)));
         }
         shared
     }
 
-    fn at(client: &Client, settings: &SqsSettings, url: &str) -> Self {
+    fn for_url(client: &Client, settings: &SqsSettings, url: &str) -> Self {
         Self {
             waiting: sender(client, settings, url),
             client: client.clone(),
@@ -114,7 +114,7 @@ impl SqsQueue {
             settings: settings.clone(),
             recorded: Mutex::default(),
             separate: Vec::new(),
-            separate_of: HashMap::new(),
+            separate_by_tenant: HashMap::new(),
         }
     }
 
@@ -155,13 +155,13 @@ async fn send(
 ) -> Result<SendResult, QueueError> {
     let (result, sent) = oneshot::channel();
     let entry = PendingMessage {
-        entry: record::of(message),
+        entry: record::to_entry(message),
         lease: lease.clone(),
         result,
     };
-    let ended = || QueueError::Ambiguous("the batch sender task has stopped".into());
-    waiting.send(entry).await.map_err(|_| ended())?;
-    sent.await.map_err(|_| ended())?
+    let stopped_error = || QueueError::Ambiguous("the batch sender task has stopped".into());
+    waiting.send(entry).await.map_err(|_| stopped_error())?;
+    sent.await.map_err(|_| stopped_error())?
 }
 
 impl EventQueue for SqsQueue {
@@ -186,8 +186,10 @@ impl EventQueue for SqsQueue {
         match send(&self.recorded(queue), message, lease).await {
             // Treat a queue that denies access as gone, so that the caller falls back to the current queue. Otherwise
             // every retry would be rejected and the event would be lost.
-            Err(QueueError::Refused(why)) if is_missing(&why) || why.contains("AccessDenied") => {
-                Err(QueueError::Gone(why))
+            Err(QueueError::Refused(reason))
+                if is_missing(&reason) || reason.contains("AccessDenied") =>
+            {
+                Err(QueueError::Gone(reason))
             }
             sent => sent,
         }
@@ -199,7 +201,7 @@ impl EventQueue for SqsQueue {
 
     fn name_for(&self, tenant: &str) -> &str {
         &self
-            .separate_of
+            .separate_by_tenant
             .get(tenant)
             .map_or(self, |index| &self.separate[*index])
             .url

@@ -8,7 +8,7 @@ use crate::AwsSettings;
 use crate::reader::{AwsReader, ReadError, ReadSession};
 
 /// The default timeout of each request to AWS.
-const PATIENCE: Duration = Duration::from_secs(5);
+const WAIT_LIMIT: Duration = Duration::from_secs(5);
 
 /// An [`AwsReader`] with a private Tokio runtime. Both are created on first use.
 #[derive(Default)]
@@ -18,7 +18,7 @@ pub struct BlockingReader {
 }
 
 impl BlockingReader {
-    /// Runs `work` and blocks until it finishes. `patience` limits each request, and defaults to 5 seconds.
+    /// Runs `work` and blocks until it finishes. `wait_limit` limits each request, and defaults to 5 seconds.
     /// It takes effect on the first call, and again when `settings` change.
     ///
     /// # Panics
@@ -27,7 +27,7 @@ impl BlockingReader {
     pub fn run<T>(
         &mut self,
         settings: &AwsSettings,
-        patience: Option<Duration>,
+        wait_limit: Option<Duration>,
         work: impl AsyncFnOnce(&ReadSession<'_>) -> T,
     ) -> Result<T, ReadError> {
         let runtime = match &mut self.runtime {
@@ -35,16 +35,16 @@ impl BlockingReader {
             none => {
                 let mut builder = tokio::runtime::Builder::new_current_thread();
                 let built = builder.enable_all().build();
-                none.insert(built.map_err(|error| ReadError::Unfit(error.to_string()))?)
+                none.insert(built.map_err(|error| ReadError::Unusable(error.to_string()))?)
             }
         };
         runtime.block_on(async {
             let reader = match self.reader.take() {
-                Some((made_for, reader)) if made_for == *settings => reader,
-                _ => AwsReader::new(settings, patience.unwrap_or(PATIENCE)).await,
+                Some((cached_settings, reader)) if cached_settings == *settings => reader,
+                _ => AwsReader::new(settings, wait_limit.unwrap_or(WAIT_LIMIT)).await,
             };
             let (_, reader) = self.reader.insert((settings.clone(), reader));
-            Ok(work(&reader.round().await?).await)
+            Ok(work(&reader.session().await?).await)
         })
     }
 }
@@ -78,16 +78,19 @@ impl<T> LastValue<T> {
     /// Returns the last value, or the reason why there is none.
     pub fn get(&self) -> Result<&T, String> {
         let failure = self.failure.as_ref();
-        let why = || failure.map_or("the value has not been fetched".into(), ToString::to_string);
-        self.value.as_ref().ok_or_else(why)
+        let reason =
+            || failure.map_or("the value has not been fetched".into(), ToString::to_string);
+        self.value.as_ref().ok_or_else(reason)
     }
 
-    /// Describes the failure of the last attempt to read `place`, if it failed.
-    pub fn trouble(&self, place: &dyn std::fmt::Display) -> Option<String> {
-        let why = self.failure.as_ref()?;
+    /// Describes the failure of the last attempt to read `location`, if it failed.
+    pub fn describe_problem(&self, location: &dyn std::fmt::Display) -> Option<String> {
+        let reason = self.failure.as_ref()?;
         Some(match self.value {
-            Some(_) => format!("cannot read {place}, so the previous value stays in use: {why}"),
-            None => format!("cannot read {place}: {why}"),
+            Some(_) => {
+                format!("cannot read {location}, so the previous value stays in use: {reason}")
+            }
+            None => format!("cannot read {location}: {reason}"),
         })
     }
 }

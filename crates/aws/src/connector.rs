@@ -31,7 +31,7 @@ const DATE: Duration = Duration::from_secs(1);
 
 /// How long an idle connection is kept. AWS closes idle connections after about 20 s at the earliest. Closing them
 /// sooner makes it rare that a request is sent on a connection that AWS has just closed.
-const IDLE: Duration = Duration::from_secs(15);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// A failure after the connection was established, so AWS may have received the request.
 #[derive(Debug)]
@@ -68,7 +68,7 @@ pub struct AwsHttpClient {
     tls: ClientConfig,
     proxy: Option<Proxy>,
     /// One connector for each pair of connect and read timeouts. The SDK uses very few different pairs.
-    made: Mutex<HashMap<Timeouts, SharedHttpConnector>>,
+    connectors: Mutex<HashMap<Timeouts, SharedHttpConnector>>,
 }
 
 impl fmt::Debug for AwsHttpClient {
@@ -104,7 +104,7 @@ impl AwsHttpClient {
             compared,
             tls,
             proxy,
-            made: Mutex::default(),
+            connectors: Mutex::default(),
         }
     }
 
@@ -117,7 +117,7 @@ impl AwsHttpClient {
             tls: self.tls.clone(),
             https_only: false,
             connect_timeout: connect,
-            idle_timeout: IDLE,
+            idle_timeout: IDLE_TIMEOUT,
             user_timeout: Some(self.timeout),
             proxy: self.proxy.clone(),
         };
@@ -136,8 +136,11 @@ impl HttpClient for AwsHttpClient {
         _: &RuntimeComponents,
     ) -> SharedHttpConnector {
         let timeouts = (settings.connect_timeout(), settings.read_timeout());
-        let mut made = self.made.lock().unwrap_or_else(PoisonError::into_inner);
-        let connector = made
+        let mut connectors = self
+            .connectors
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        let connector = connectors
             .entry(timeouts)
             .or_insert_with(|| SharedHttpConnector::new(self.connector(timeouts.0, timeouts.1)));
         connector.clone()
@@ -169,7 +172,7 @@ impl AwsConnector {
         let request = request
             .try_into_http1x()
             .map_err(|error| ConnectorError::user(error.into()))?;
-        let asked = self.compared.as_ref().map(|(_, clock)| clock.wall_ms());
+        let sent_at = self.compared.as_ref().map(|(_, clock)| clock.wall_ms());
         let sent = self.client.request(request);
         let sent = match self.read {
             Some(read) => tokio::time::timeout(read, sent).await.map_err(|_| {
@@ -184,10 +187,10 @@ impl AwsConnector {
                 ConnectorError::io(ResponseLost(error.into()).into())
             }
         })?;
-        if let (Some((skew, clock)), Some(asked)) = (&self.compared, asked)
+        if let (Some((skew, clock)), Some(sent_at)) = (&self.compared, sent_at)
             && let Some(stamp) = date(response.headers())
         {
-            skew.observe(asked, clock.wall_ms(), stamp, DATE);
+            skew.observe(sent_at, clock.wall_ms(), stamp, DATE);
         }
         HttpResponse::try_from(response.map(SdkBody::from_body_1_x))
             .map_err(|error| ConnectorError::other(ResponseLost(error.into()).into(), None))

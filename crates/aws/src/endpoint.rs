@@ -56,9 +56,9 @@ impl Service {
         let key = ServiceConfigKey::builder().service_id(self.id());
         let key = key.env("AWS_ENDPOINT_URL").profile("endpoint_url").build();
         let is_written = config.get_origin("endpoint_url").is_client_config();
-        let own = config.service_config().filter(|_| !is_written);
-        let own = own.and_then(|all| all.load_config(key.ok()?));
-        let url = own.as_deref().or(config.endpoint_url())?;
+        let service_config = config.service_config().filter(|_| !is_written);
+        let service_config = service_config.and_then(|all| all.load_config(key.ok()?));
+        let url = service_config.as_deref().or(config.endpoint_url())?;
         Some(url.trim_end_matches('/').to_owned())
     }
 

@@ -13,8 +13,8 @@ use crate::connector::ResponseLost;
 /// A failed AWS call, classified by what happened to the request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum CallFailure {
-    /// The request was rejected or never sent, so nothing changed. See [`Self::passes`] for whether a retry can help.
-    Refused(String),
+    /// The request was rejected or never sent, so nothing changed. See [`Self::is_transient`] for whether a retry can help.
+    Rejected(String),
     /// The request was throttled. Nothing changed, and a later retry may succeed.
     Busy(String),
     /// The request may or may not have been applied.
@@ -23,21 +23,21 @@ pub enum CallFailure {
 
 impl CallFailure {
     /// Classifies an error response by its HTTP status and AWS error code.
-    pub(crate) fn answered(status: u16, code: &str, text: String) -> Self {
+    pub(crate) fn from_response(status: u16, code: &str, text: String) -> Self {
         match status {
             _ if status == 429 || is_throttle(code) => Self::Busy(text),
             500..600 => Self::Ambiguous(text),
-            _ => Self::Refused(text),
+            _ => Self::Rejected(text),
         }
     }
 
     /// Returns advice for the operator on how to fix the failure.
     pub fn hint(&self) -> &'static str {
-        let (Self::Refused(text) | Self::Busy(text) | Self::Ambiguous(text)) = self;
-        let says = |words: &[&str]| words.iter().any(|word| text.contains(word));
-        if says(&["ExpiredToken"]) {
+        let (Self::Rejected(text) | Self::Busy(text) | Self::Ambiguous(text)) = self;
+        let expected = |words: &[&str]| words.iter().any(|word| text.contains(word));
+        if expected(&["ExpiredToken"]) {
             "the credentials have expired: renew them at their source"
-        } else if says(&[
+        } else if expected(&[
             "InvalidSignature",
             "UnrecognizedClient",
             "InvalidClientTokenId",
@@ -46,16 +46,16 @@ impl CallFailure {
             "RequestTimeTooSkewed",
         ]) {
             "AWS did not accept the credentials: check the credentials and this machine's clock"
-        } else if says(&["AccessDenied", "NotAuthorized"]) {
+        } else if expected(&["AccessDenied", "NotAuthorized"]) {
             "allow this action in the policy of this process's IAM role"
-        } else if says(&["DecryptionFailure", "InvalidKeyId"]) {
+        } else if expected(&["DecryptionFailure", "InvalidKeyId"]) {
             "check that the KMS key is enabled, and that this process's IAM role is allowed kms:Decrypt"
-        } else if says(&["SSO token", "sso/cache"]) {
+        } else if expected(&["SSO token", "sso/cache"]) {
             "sign in with `aws sso login`"
-        } else if says(&["redentials", "identity"]) {
+        } else if expected(&["redentials", "identity"]) {
             "provide credentials: an IAM role for this process, or AWS_ACCESS_KEY_ID and \
              AWS_SECRET_ACCESS_KEY, or AWS_PROFILE"
-        } else if says(&["region"]) {
+        } else if expected(&["region"]) {
             "set AWS_REGION for this process (the gateway also accepts `aws.region`)"
         } else if matches!(self, Self::Busy(_)) {
             "AWS is throttling requests: try again, or raise the quota"
@@ -66,9 +66,9 @@ impl CallFailure {
     }
 
     /// Returns whether the failure may be temporary. That is true of throttling, server errors and network errors.
-    pub fn passes(&self) -> bool {
+    pub fn is_transient(&self) -> bool {
         match self {
-            Self::Refused(text) => text.starts_with("dispatch failure"),
+            Self::Rejected(text) => text.starts_with("dispatch failure"),
             Self::Busy(_) | Self::Ambiguous(_) => true,
         }
     }
@@ -76,7 +76,7 @@ impl CallFailure {
 
 impl fmt::Display for CallFailure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (Self::Refused(text) | Self::Busy(text) | Self::Ambiguous(text)) = self;
+        let (Self::Rejected(text) | Self::Busy(text) | Self::Ambiguous(text)) = self;
         f.write_str(text)
     }
 }
@@ -87,19 +87,19 @@ where
     E: ProvideErrorMetadata + Error + 'static,
 {
     match error {
-        SdkError::ServiceError(refusal) => {
-            let meta = refusal.err().meta();
+        SdkError::ServiceError(rejection) => {
+            let meta = rejection.err().meta();
             let code = meta.code().unwrap_or("an unknown error");
             let text = format!("{code}: {}", meta.message().unwrap_or("no message"));
-            CallFailure::answered(refusal.raw().status().as_u16(), code, text)
+            CallFailure::from_response(rejection.raw().status().as_u16(), code, text)
         }
-        SdkError::ConstructionFailure(_) => CallFailure::Refused(error_chain(error)),
+        SdkError::ConstructionFailure(_) => CallFailure::Rejected(error_chain(error)),
         SdkError::DispatchFailure(failure) => {
             let source = failure.as_connector_error().and_then(Error::source);
             if source.is_some_and(<dyn Error>::is::<ResponseLost>) {
                 CallFailure::Ambiguous(error_chain(error))
             } else {
-                CallFailure::Refused(error_chain(error))
+                CallFailure::Rejected(error_chain(error))
             }
         }
         _ => CallFailure::Ambiguous(error_chain(error)),

@@ -31,7 +31,7 @@ use hookgate_net::proxy::Proxy;
 pub use signer::CachingSigner;
 
 /// The lower bound of the SDK's operation timeout. Callers apply shorter timeouts to time-critical calls.
-const SILENCE: Duration = Duration::from_secs(5);
+const MIN_OPERATION_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The region, endpoint and proxy that AWS clients use.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -51,7 +51,7 @@ pub async fn configuration(settings: &AwsSettings, timeout: Duration) -> SdkConf
     // forever.
     let timeouts = TimeoutConfig::builder()
         .connect_timeout(timeout)
-        .operation_timeout(SILENCE.max(3 * timeout))
+        .operation_timeout(MIN_OPERATION_TIMEOUT.max(3 * timeout))
         .build();
     loader(settings, timeout)
         .retry_config(RetryConfig::disabled())

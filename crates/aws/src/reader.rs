@@ -46,7 +46,7 @@ pub(crate) type SensitiveResponse = Response<Zeroizing<Vec<u8>>>;
 pub enum ReadError {
     /// The requested item is missing or invalid. Other reads from AWS may still succeed.
     #[error("{0}")]
-    Unfit(String),
+    Unusable(String),
     /// AWS rejected the request or did not respond.
     #[error("{0}\nhint: {hint}", hint = .0.hint())]
     Failed(CallFailure),
@@ -54,31 +54,35 @@ pub enum ReadError {
 
 impl ReadError {
     /// Returns whether the error may be temporary.
-    pub fn passes(&self) -> bool {
-        matches!(self, Self::Failed(failure) if failure.passes())
+    pub fn is_transient(&self) -> bool {
+        matches!(self, Self::Failed(failure) if failure.is_transient())
     }
 
     /// Creates the error for an unsuccessful response.
-    pub(crate) fn of(status: StatusCode, code: Option<&str>, message: Option<&str>) -> Self {
+    pub(crate) fn from_response(
+        status: StatusCode,
+        code: Option<&str>,
+        message: Option<&str>,
+    ) -> Self {
         // Keep only the first line. Later lines can quote the request, including its session token.
         let message = message.and_then(|text| text.lines().next());
         let message = message.unwrap_or("no message").chars().take(MAX_MESSAGE);
         let code = code.unwrap_or(status.as_str());
         let text = format!("{code}: {}", message.collect::<String>());
-        Self::Failed(CallFailure::answered(status.as_u16(), code, text))
+        Self::Failed(CallFailure::from_response(status.as_u16(), code, text))
     }
 
     pub(crate) fn too_large() -> Self {
-        Self::Unfit(format!(
+        Self::Unusable(format!(
             "the response is larger than {MAX_MIB} MiB\nhint: check that the name is correct"
         ))
     }
 
-    fn refused(text: String) -> Self {
-        Self::Failed(CallFailure::Refused(text))
+    fn rejected(text: String) -> Self {
+        Self::Failed(CallFailure::Rejected(text))
     }
 
-    pub(crate) fn away(text: String) -> Self {
+    pub(crate) fn unavailable(text: String) -> Self {
         Self::Failed(CallFailure::Ambiguous(text))
     }
 }
@@ -89,34 +93,35 @@ pub struct AwsReader {
     pub(crate) http: HyperClient,
     credentials: Option<Credentials>,
     retry_at: Option<SystemTime>,
-    patience: Duration,
+    wait_limit: Duration,
 }
 
 impl AwsReader {
-    /// Creates a reader. `patience` is the timeout of each request, including its retries.
-    pub async fn new(settings: &AwsSettings, patience: Duration) -> Self {
-        let connector = AwsHttpClient::new(patience, None, settings.proxy.clone())
-            .connector(Some(patience), None);
+    /// Creates a reader. `wait_limit` is the timeout of each request, including its retries.
+    pub async fn new(settings: &AwsSettings, wait_limit: Duration) -> Self {
+        let connector = AwsHttpClient::new(wait_limit, None, settings.proxy.clone())
+            .connector(Some(wait_limit), None);
         Self {
-            config: configuration(settings, patience).await,
+            config: configuration(settings, wait_limit).await,
             http: connector.client,
             credentials: None,
             retry_at: None,
-            patience,
+            wait_limit,
         }
     }
 
     /// Starts a session. Renews the credentials first if they are about to expire. If that fails, they are used
     /// for as long as they are valid.
-    pub async fn round(&mut self) -> Result<ReadSession<'_>, ReadError> {
+    pub async fn session(&mut self) -> Result<ReadSession<'_>, ReadError> {
         let now = self.now();
-        let lasts = |known: &Credentials, time| known.expiry().is_none_or(|end| end > now + time);
+        let is_valid_for =
+            |known: &Credentials, time| known.expiry().is_none_or(|end| end > now + time);
         let valid = self
             .credentials
             .clone()
-            .filter(|known| lasts(known, self.patience));
+            .filter(|known| is_valid_for(known, self.wait_limit));
         let credentials = match valid {
-            Some(known) if lasts(&known, RENEWAL) || Some(now) < self.retry_at => known,
+            Some(known) if is_valid_for(&known, RENEWAL) || Some(now) < self.retry_at => known,
             valid => {
                 // This is set first, because the caller's timeout may cancel the renewal.
                 self.retry_at = Some(now + RENEWAL_RETRY);
@@ -139,10 +144,11 @@ impl AwsReader {
     }
 
     async fn new_credentials(&self) -> Result<Credentials, ReadError> {
-        let none = |why: &str| ReadError::away(format!("there are no credentials: {why}"));
+        let none =
+            |reason: &str| ReadError::unavailable(format!("there are no credentials: {reason}"));
         let provider = self.config.credentials_provider();
         let provider = provider.ok_or_else(|| none("no credentials provider is configured"))?;
-        let provided = timeout(self.patience, provider.provide_credentials()).await;
+        let provided = timeout(self.wait_limit, provider.provide_credentials()).await;
         let provided = provided.map_err(|_| none("the credentials provider timed out"))?;
         provided.map_err(|error| none(&error_chain(&error)))
     }
@@ -163,10 +169,10 @@ impl ReadSession<'_> {
         let is_label = |text: &str| text.bytes().all(|b| b.is_ascii_alphanumeric() || b == b'-');
         match known.or(self.reader.config.region().map(AsRef::as_ref)) {
             Some(region) if !region.is_empty() && is_label(region) => Ok(region),
-            Some(other) => Err(ReadError::Unfit(format!(
+            Some(other) => Err(ReadError::Unusable(format!(
                 "{other:?} is not a valid AWS region\nhint: use a region name such as \"eu-central-1\""
             ))),
-            None => Err(ReadError::Unfit(
+            None => Err(ReadError::Unusable(
                 "no AWS region is configured\nhint: set AWS_REGION for this process".into(),
             )),
         }
@@ -180,20 +186,20 @@ impl ReadSession<'_> {
     /// Returns the host name of the service's endpoint at AWS in `region`.
     pub(crate) fn host(&self, service: Service, region: &str) -> Result<String, ReadError> {
         let host = service.host(&self.reader.config, region);
-        host.map_err(|error| ReadError::Unfit(error.to_string()))
+        host.map_err(|error| ReadError::Unusable(error.to_string()))
     }
 
-    /// Signs and sends a request, and retries after temporary failures. `judge` converts each response into a result.
-    pub(crate) async fn ask<T>(
+    /// Signs and sends a request, and retries after temporary failures. `parse_response` converts each response into a result.
+    pub(crate) async fn send_request<T>(
         &self,
         service: Service,
         region: &str,
         request: http::Result<Request<String>>,
-        judge: impl Fn(SensitiveResponse) -> Result<T, ReadError>,
+        parse_response: impl Fn(SensitiveResponse) -> Result<T, ReadError>,
     ) -> Result<T, ReadError> {
         let request = self.signed(service, region, request);
-        let request = request.map_err(|error| ReadError::refused(error_chain(error.as_ref())))?;
-        let exchange = async |host: &str| self.exchange(host, &request).await.map(&judge);
+        let request = request.map_err(|error| ReadError::rejected(error_chain(error.as_ref())))?;
+        let exchange = async |host: &str| self.exchange(host, &request).await.map(&parse_response);
         self.retry(&request.uri().to_string(), exchange).await
     }
 
@@ -204,7 +210,7 @@ impl ReadSession<'_> {
         url: &str,
         exchange: impl AsyncFn(&str) -> Result<Result<T, ReadError>, ReadError>,
     ) -> Result<T, ReadError> {
-        let url = Uri::try_from(url).map_err(|error| ReadError::refused(error.to_string()))?;
+        let url = Uri::try_from(url).map_err(|error| ReadError::rejected(error.to_string()))?;
         let name = url.host().unwrap_or_default();
         let host = url.authority();
         let host = host.map(ToString::to_string).unwrap_or_default();
@@ -214,17 +220,18 @@ impl ReadSession<'_> {
         let tries = async {
             for pause in PAUSES {
                 match exchange(name).await.flatten() {
-                    Err(error) if error.passes() => {}
+                    Err(error) if error.is_transient() => {}
                     settled => return Ok(settled),
                 }
                 sleep(Duration::from_millis(fastrand::u64(pause / 2..=pause))).await;
             }
             exchange(name).await
         };
-        let patience = self.reader.patience;
-        let late = |_| ReadError::away(format!("{host} did not respond within {patience:?}"));
-        let answered = timeout(patience, tries).await.map_err(late).flatten();
-        answered.inspect_err(|error| drop(self.silent.borrow_mut().insert(host, error.clone())))?
+        let wait_limit = self.reader.wait_limit;
+        let late =
+            |_| ReadError::unavailable(format!("{host} did not respond within {wait_limit:?}"));
+        let result = timeout(wait_limit, tries).await.map_err(late).flatten();
+        result.inspect_err(|error| drop(self.silent.borrow_mut().insert(host, error.clone())))?
     }
 
     fn signed(
@@ -257,8 +264,9 @@ impl ReadSession<'_> {
         request: &Request<String>,
     ) -> Result<SensitiveResponse, ReadError> {
         let sent = self.reader.http.request(request.clone().map(SdkBody::from));
-        let unreached =
-            |error| ReadError::away(format!("{host} is unreachable: {}", error_chain(&error)));
+        let unreached = |error| {
+            ReadError::unavailable(format!("{host} is unreachable: {}", error_chain(&error)))
+        };
         let (head, body) = sent.await.map_err(unreached)?.into_parts();
         match Limited::new(body, MAX_MIB << 20).collect().await {
             Ok(body) => Ok(Response::from_parts(
@@ -266,7 +274,7 @@ impl ReadSession<'_> {
                 Vec::from(body.to_bytes()).into(),
             )),
             Err(error) if error.is::<LengthLimitError>() => Err(ReadError::too_large()),
-            Err(_) => Err(ReadError::away(format!(
+            Err(_) => Err(ReadError::unavailable(format!(
                 "the response from {host} was cut off"
             ))),
         }
@@ -279,30 +287,33 @@ mod tests {
 
     #[tokio::test]
     async fn credentials_that_cannot_be_renewed_are_used_until_they_expire() {
-        let patience = Duration::from_secs(5);
+        let wait_limit = Duration::from_secs(5);
         let mut reader = AwsReader {
             config: SdkConfig::builder().build(),
-            http: AwsHttpClient::new(patience, None, None)
+            http: AwsHttpClient::new(wait_limit, None, None)
                 .connector(None, None)
                 .client,
             credentials: None,
             retry_at: None,
-            patience,
+            wait_limit,
         };
         for (seconds, is_usable) in [(120, true), (0, false)] {
             let expiry = reader.now() + Duration::from_secs(seconds);
             reader.credentials = Some(Credentials::new("id", "secret", None, Some(expiry), "test"));
-            assert_eq!(reader.round().await.is_ok(), is_usable);
+            assert_eq!(reader.session().await.is_ok(), is_usable);
         }
     }
 
     #[test]
-    fn a_refused_signature_is_told_without_the_session_token() {
+    fn a_signature_error_omits_the_session_token() {
         let message = "It does not match.\n\nPOST\nx-amz-security-token:TOKEN";
         let code = Some("InvalidSignatureException");
-        let error = ReadError::of(StatusCode::BAD_REQUEST, code, Some(message));
-        let said = error.to_string();
-        assert!(said.contains("clock") && !said.contains("TOKEN"), "{said}");
-        assert!(!error.passes());
+        let error = ReadError::from_response(StatusCode::BAD_REQUEST, code, Some(message));
+        let output = error.to_string();
+        assert!(
+            output.contains("clock") && !output.contains("TOKEN"),
+            "{output}"
+        );
+        assert!(!error.is_transient());
     }
 }

@@ -28,7 +28,7 @@ impl SecretCache {
     pub fn fetch<'a>(
         &mut self,
         settings: &AwsSettings,
-        patience: Option<Duration>,
+        wait_limit: Option<Duration>,
         references: impl IntoIterator<Item = &'a SecretRef>,
     ) {
         if self.origin != *settings {
@@ -45,19 +45,19 @@ impl SecretCache {
         let name = |secret: &'a AwsSecret| (secret.keeper, secret.name.as_str());
         let names = wanted.iter().copied().map(name).collect();
         let read = async |round: &ReadSession<'_>| secrets::read(round, names).await;
-        let texts = self.reader.run(settings, patience, read);
+        let texts = self.reader.run(settings, wait_limit, read);
         for secret in wanted {
             let text = texts.as_ref().and_then(|all| all[&name(secret)].as_ref());
             let value = text.map_err(ReadError::clone).and_then(|text| {
                 let value = secret.value_in(text);
-                value.map_err(|why| ReadError::Unfit(why.into()))
+                value.map_err(|reason| ReadError::Unusable(reason.into()))
             });
-            let held = self.secrets.entry(secret.clone()).or_default();
-            held.failure = value.as_ref().err().cloned();
+            let cached = self.secrets.entry(secret.clone()).or_default();
+            cached.failure = value.as_ref().err().cloned();
             if let Ok(value) = value
-                && held.value.as_ref().map(SecretValue::expose) != Some(value.expose())
+                && cached.value.as_ref().map(SecretValue::expose) != Some(value.expose())
             {
-                held.value = Some(value);
+                cached.value = Some(value);
                 self.changed.insert(secret.clone());
             }
         }
@@ -75,19 +75,19 @@ impl SecretCache {
             .secrets
             .values()
             .filter_map(|last| last.failure.as_ref());
-        failures.any(ReadError::passes)
+        failures.any(ReadError::is_transient)
     }
 
     /// Describes each secret whose last fetch failed.
     pub fn failures(&self) -> impl Iterator<Item = String> {
         self.secrets
             .iter()
-            .filter_map(|(secret, last)| last.trouble(secret))
+            .filter_map(|(secret, last)| last.describe_problem(secret))
     }
 
-    /// Removes every secret that `places` does not refer to.
-    pub fn keep<'a>(&mut self, places: impl Iterator<Item = &'a SecretRef>) {
-        let kept: BTreeSet<_> = places.filter_map(SecretRef::at_aws).collect();
+    /// Removes every secret that `references` does not refer to.
+    pub fn keep<'a>(&mut self, references: impl Iterator<Item = &'a SecretRef>) {
+        let kept: BTreeSet<_> = references.filter_map(SecretRef::at_aws).collect();
         self.secrets.retain(|secret, _| kept.contains(secret));
     }
 
@@ -104,10 +104,10 @@ impl SecretCache {
             .into_iter()
             .filter_map(|secret| self.secrets.get(secret))
             .collect();
-        let lacking = needed.iter().filter(|held| held.value.is_none());
-        let mut failures = lacking.filter_map(|held| held.failure.as_ref());
-        let is_refused = |failure: &&ReadError| matches!(failure, ReadError::Failed(_));
-        let refused = failures.clone().filter(is_refused).count();
-        failures.any(ReadError::passes) || (refused > 0 && refused == needed.len())
+        let lacking = needed.iter().filter(|cached| cached.value.is_none());
+        let mut failures = lacking.filter_map(|cached| cached.failure.as_ref());
+        let is_rejected = |failure: &&ReadError| matches!(failure, ReadError::Failed(_));
+        let rejected = failures.clone().filter(is_rejected).count();
+        failures.any(ReadError::is_transient) || (rejected > 0 && rejected == needed.len())
     }
 }

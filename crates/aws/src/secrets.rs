@@ -15,7 +15,7 @@ use crate::endpoint::Service;
 use crate::reader::{ReadError, ReadSession, SensitiveResponse};
 
 /// The maximum number of concurrent requests.
-const AT_ONCE: usize = 8;
+const MAX_CONCURRENT_READS: usize = 8;
 
 /// The maximum number of names in one `GetParameters` request. Batching matters because an account is limited to 40
 /// requests per second by default.
@@ -46,7 +46,11 @@ pub async fn read<'a>(
         };
         stream::iter(names.iter().copied().zip(texts))
     });
-    answers.buffer_unordered(AT_ONCE).flatten().collect().await
+    answers
+        .buffer_unordered(MAX_CONCURRENT_READS)
+        .flatten()
+        .collect()
+        .await
 }
 
 #[derive(Deserialize)]
@@ -61,9 +65,9 @@ async fn secret(round: &ReadSession<'_>, name: &str) -> SecretText {
     let secret: GetSecretValueOutput =
         call(round, Service::SecretsManager, name, target, &body).await?;
     secret.secret_string.map(Zeroizing::new).ok_or_else(|| {
-        let what = "the secret is binary\nhint: store it as text with `--secret-string`; in the gateway, \
+        let message = "the secret is binary\nhint: store it as text with `--secret-string`; in the gateway, \
                     `key_forms` can decode hex or base64";
-        ReadError::Unfit(what.into())
+        ReadError::Unusable(message.into())
     })
 }
 
@@ -106,7 +110,7 @@ async fn parameters(round: &ReadSession<'_>, batch: &[SecretId<'_>]) -> Vec<Secr
     .await
     {
         Ok(GetParametersOutput { parameters }) => parameters,
-        Err(error) if error.passes() => return vec![Err(error); names.len()],
+        Err(error) if error.is_transient() => return vec![Err(error); names.len()],
         // One forbidden or malformed name fails the whole batch, so fall back to requesting each name separately.
         Err(_) => Vec::new(),
     };
@@ -140,42 +144,44 @@ async fn call<T: DeserializeOwned>(
         .header(CONTENT_TYPE, "application/x-amz-json-1.1")
         .header("x-amz-target", target)
         .body(body.to_string());
-    let judge = |answer| output(&answer);
-    round.ask(service, region, request, judge).await
+    let parse_response = |response| output(&response);
+    round
+        .send_request(service, region, request, parse_response)
+        .await
 }
 
-fn output<T: DeserializeOwned>(answer: &SensitiveResponse) -> Result<T, ReadError> {
-    let status = answer.status();
+fn output<T: DeserializeOwned>(response: &SensitiveResponse) -> Result<T, ReadError> {
+    let status = response.status();
     if status.is_success() {
         // Discard the parser's error, because it could quote the secret.
         let foreign = |_| {
-            ReadError::of(
+            ReadError::from_response(
                 status,
                 None,
                 Some("the response does not have the format of this AWS service"),
             )
         };
-        return serde_json::from_slice(answer.body()).map_err(foreign);
+        return serde_json::from_slice(response.body()).map_err(foreign);
     }
-    let said: Value = serde_json::from_slice(answer.body()).unwrap_or_default();
-    let code = said["__type"].as_str();
-    let message = said["message"].as_str().or(said["Message"].as_str());
-    let unfit = |what: &str| ReadError::Unfit(what.into());
+    let output: Value = serde_json::from_slice(response.body()).unwrap_or_default();
+    let code = output["__type"].as_str();
+    let message = output["message"].as_str().or(output["Message"].as_str());
+    let unusable = |description: &str| ReadError::Unusable(description.into());
     Err(match code.and_then(|code| code.rsplit('#').next()) {
         Some("ResourceNotFoundException" | "ParameterNotFound" | "ParameterVersionNotFound") => {
-            unfit(
+            unusable(
                 "there is no such secret, or it has no value yet\nhint: check the region, the account and \
                  the name, which is case-sensitive",
             )
         }
         Some("InvalidRequestException") if message.is_some_and(|text| text.contains("delet")) => {
-            unfit(
+            unusable(
                 "the secret is marked for deletion\nhint: restore it with `aws secretsmanager restore-secret`",
             )
         }
-        Some("ValidationException" | "InvalidParameterException") => unfit(
+        Some("ValidationException" | "InvalidParameterException") => unusable(
             "the secret's name is invalid\nhint: use the name as AWS shows it, or the full ARN",
         ),
-        code => ReadError::of(status, code, message),
+        code => ReadError::from_response(status, code, message),
     })
 }

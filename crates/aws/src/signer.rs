@@ -83,7 +83,7 @@ impl Sign for CachingSigner {
         SigV4Signer.sign_http_request(request, identity, endpoint, components, config)?;
         if let Some(unsigned) = unsigned {
             self.0
-                .store(SignedTemplate::of(request, unsigned, identity, now).map(Arc::new));
+                .store(SignedTemplate::new(request, unsigned, identity, now).map(Arc::new));
         }
         Ok(())
     }
@@ -107,7 +107,7 @@ struct SignedTemplate {
 
 impl SignedTemplate {
     /// Returns `None` unless the template gives the same signature as the SDK, which it does not for a URL with a path.
-    fn of(
+    fn new(
         signed: &HttpRequest,
         unsigned: Headers,
         identity: &Identity,

@@ -80,38 +80,38 @@ pub enum FindingSeverity {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Finding {
     /// The severity of the finding.
-    pub gravity: FindingSeverity,
+    pub severity: FindingSeverity,
     /// The description for the operator.
-    pub what: String,
+    pub message: String,
     /// Advice on how to fix the problem. Empty if no action is needed.
     pub hint: String,
     /// Whether the problem may be temporary, such as an outage.
-    pub passes: bool,
+    pub is_transient: bool,
 }
 
 impl Finding {
     /// Creates an error, for a problem that would cause events to be lost, duplicated or rejected.
-    pub fn error(what: impl Into<String>) -> Self {
-        Self::new(FindingSeverity::Error, what)
+    pub fn error(message: impl Into<String>) -> Self {
+        Self::new(FindingSeverity::Error, message)
     }
 
     /// Creates a warning, for a backend that works but has a drawback.
-    pub fn warning(what: impl Into<String>) -> Self {
-        Self::new(FindingSeverity::Warning, what)
+    pub fn warning(message: impl Into<String>) -> Self {
+        Self::new(FindingSeverity::Warning, message)
     }
 
     /// Creates an informational note.
-    pub fn note(what: impl Into<String>) -> Self {
-        Self::new(FindingSeverity::Note, what)
+    pub fn note(message: impl Into<String>) -> Self {
+        Self::new(FindingSeverity::Note, message)
     }
 
     /// Creates a finding with the given severity and no hint.
-    pub fn new(gravity: FindingSeverity, what: impl Into<String>) -> Self {
+    pub fn new(severity: FindingSeverity, message: impl Into<String>) -> Self {
         Self {
-            gravity,
-            what: what.into(),
+            severity,
+            message: message.into(),
             hint: String::new(),
-            passes: false,
+            is_transient: false,
         }
     }
 
@@ -125,19 +125,19 @@ impl Finding {
     /// Marks the problem as possibly temporary.
     #[must_use]
     pub fn passing(mut self) -> Self {
-        self.passes = true;
+        self.is_transient = true;
         self
     }
 
     /// Returns whether the finding's severity is [`FindingSeverity::Error`].
     pub fn is_error(&self) -> bool {
-        self.gravity == FindingSeverity::Error
+        self.severity == FindingSeverity::Error
     }
 }
 
 impl fmt::Display for Finding {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.what)?;
+        f.write_str(&self.message)?;
         if !self.hint.is_empty() {
             write!(f, "\nhint: {}", self.hint)?;
         }

@@ -63,11 +63,14 @@ pub trait AtomicAccept: Send + Sync + 'static {
     fn forget(
         &self,
         key: &str,
-        asked: &ReopenRequest,
+        request: &ReopenRequest,
     ) -> impl Future<Output = Result<bool, StoreError>> + Send;
 
-    /// Reads a claim record, like [`ClaimStore::look`].
-    fn look(&self, key: &str) -> impl Future<Output = Result<Option<Claim>, StoreError>> + Send;
+    /// Reads a claim record, like [`ClaimStore::get_claim`].
+    fn get_claim(
+        &self,
+        key: &str,
+    ) -> impl Future<Output = Result<Option<Claim>, StoreError>> + Send;
 
     /// Returns the name that identifies the queue in claim records.
     fn queue_name(&self) -> &str;
@@ -82,7 +85,7 @@ impl AtomicAccept for Infallible {
         match *self {}
     }
 
-    async fn look(&self, _: &str) -> Result<Option<Claim>, StoreError> {
+    async fn get_claim(&self, _: &str) -> Result<Option<Claim>, StoreError> {
         match *self {}
     }
 

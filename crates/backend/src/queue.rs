@@ -113,7 +113,7 @@ impl TenantId {
     }
 
     /// Returns the id of the tenant in a message's `ce-source`.
-    pub fn of(message: &Message) -> Self {
+    pub fn from_message(message: &Message) -> Self {
         Self::named(Self::name_of(message))
     }
 

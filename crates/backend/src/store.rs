@@ -130,18 +130,18 @@ pub struct ContentDigests {
     pub digest: String,
     /// The value to compare with version 1 records, if it differs from `digest`. This is the digest of the raw body. It
     /// is empty if the content includes the method, path or query, which version 1 records do not cover.
-    pub of_version_1: Option<String>,
+    pub version_1: Option<String>,
 }
 
 impl ContentDigests {
     /// Returns whether a claim record belongs to an event with this content.
-    pub fn is_of(&self, claim: &Claim) -> bool {
+    pub fn matches_claim(&self, claim: &Claim) -> bool {
         claim.body_sha256 == self.in_version(claim.version)
     }
 
     /// Returns the digest that a record of the given version stores for this content.
     pub fn in_version(&self, version: u32) -> &str {
-        match &self.of_version_1 {
+        match &self.version_1 {
             Some(older) if version < RECORD_VERSION => older,
             _ => &self.digest,
         }
@@ -257,9 +257,9 @@ pub enum Release {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Replication {
     /// The store wrote the settlement with the configured durability.
-    Safely,
+    Durable,
     /// Fewer replicas than configured confirmed the settlement, so a failover may lose it.
-    ByTooFew,
+    UnderReplicated,
 }
 
 /// An error from the claim store. It is always the store's fault and not the sender's, so a later retry can succeed.
@@ -310,7 +310,7 @@ pub trait ClaimStore: Send + Sync + 'static {
         &self,
         key: &str,
         token: ClaimToken,
-        how: Release,
+        mode: Release,
     ) -> impl Future<Output = Result<(), StoreError>> + Send;
 
     /// Reopens an event that was accepted in the given generation, so that its next delivery sends another message. The
@@ -319,11 +319,14 @@ pub trait ClaimStore: Send + Sync + 'static {
     fn forget(
         &self,
         key: &str,
-        asked: &ReopenRequest,
+        request: &ReopenRequest,
     ) -> impl Future<Output = Result<bool, StoreError>> + Send;
 
     /// Reads a record without claiming it. Returns `None` if the record is absent or expired.
-    fn look(&self, key: &str) -> impl Future<Output = Result<Option<Claim>, StoreError>> + Send;
+    fn get_claim(
+        &self,
+        key: &str,
+    ) -> impl Future<Output = Result<Option<Claim>, StoreError>> + Send;
 
     /// Returns the `ce-id`s of the claimed events that are identified by the id of `event` together with their content.
     /// Returns `None` if the store cannot be searched in one call. Remote stores implement [`search::ScanClaims`]
@@ -358,15 +361,15 @@ pub mod rules {
             let fresh = fresh(request, now, lease_until, expires_at);
             return (ClaimResult::Owner(grant(&fresh, false)), Some(fresh));
         };
-        if !request.any_content && !request.content.is_of(&found) {
+        if !request.any_content && !request.content.matches_claim(&found) {
             return (ClaimResult::OtherEvent, None);
         }
-        let mine = found.token == request.token;
+        let is_owner = found.token == request.token;
         if found.state == ClaimState::Accepted {
             return (ClaimResult::Duplicate(Box::new(found)), None);
         }
         match found.lease_left(now) {
-            Some(lease_left) if !mine && request.take_over != Some(found.token) => (
+            Some(lease_left) if !is_owner && request.take_over != Some(found.token) => (
                 ClaimResult::InFlight {
                     lease_left,
                     owner: found.token,
@@ -422,18 +425,18 @@ pub mod rules {
     }
 
     /// Returns the record for the next generation if the existing record is accepted in the requested generation.
-    pub fn forget(found: Option<&Claim>, asked: &ReopenRequest, now: u64) -> Option<Claim> {
+    pub fn forget(found: Option<&Claim>, request: &ReopenRequest, now: u64) -> Option<Claim> {
         let found = found.filter(|claim| !claim.is_expired(now))?;
-        let generation = asked.generation;
-        let is_it = found.state == ClaimState::Accepted && found.generation == generation;
-        is_it.then(|| Claim {
+        let generation = request.generation;
+        let is_match = found.state == ClaimState::Accepted && found.generation == generation;
+        is_match.then(|| Claim {
             state: ClaimState::Processing,
             token: ClaimToken::new(),
             lease_until: 0,
             first_at: now,
             accepted_at: None,
             generation: generation.saturating_add(1),
-            queue: asked.queue.clone().unwrap_or_else(|| found.queue.clone()),
+            queue: request.queue.clone().unwrap_or_else(|| found.queue.clone()),
             response: None,
             ..found.clone()
         })

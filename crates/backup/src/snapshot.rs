@@ -12,7 +12,7 @@ use super::store::BackupStore;
 use super::{BackupError, stream};
 
 /// The maximum number of a file's bytes in one record.
-const PIECE: u64 = 1 << 20;
+const CHUNK_SIZE: u64 = 1 << 20;
 
 /// The snapshots of one backup. Writers do not wait for a snapshot, but cannot free the space that it refers to.
 pub struct StoreSnapshots {
@@ -68,12 +68,12 @@ impl StoreSnapshots {
             .and_then(|()| {
                 parking.map_or(Ok(()), |rows| send_tables(BackupStore::Parking, &rows, to))
             });
-        let ended = match &sent {
+        let result = match &sent {
             Ok(()) => stream::write(to, stream::END, &[], &[]),
             Err(BackupError::Interrupted(_)) => return sent,
             Err(error) => stream::write(to, stream::FAILED, error.to_string().as_bytes(), &[]),
         };
-        let flushed = ended.and_then(|()| to.flush());
+        let flushed = result.and_then(|()| to.flush());
         sent.and(flushed.map_err(BackupError::Interrupted))
     }
 }
@@ -104,7 +104,7 @@ fn send_files(
             .take(*size);
         loop {
             piece.clear();
-            let read = (&mut file).take(PIECE).read_to_end(&mut piece);
+            let read = (&mut file).take(CHUNK_SIZE).read_to_end(&mut piece);
             if read.map_err(BackupError::at(&path))? == 0 {
                 break;
             }

@@ -14,7 +14,7 @@ use http::header::CONTENT_ENCODING;
 /// Maximum compression ratio. JSON with a few hundred similar items reaches a ratio of about 30.
 const MAX_RATIO: usize = 200;
 /// The decompressed size above which the ratio limit applies. Smaller bodies are cheap at any ratio.
-const RATIO_FROM: usize = 64 << 10;
+const RATIO_CHECK_THRESHOLD: usize = 64 << 10;
 
 /// The reason why a body cannot be decompressed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -39,11 +39,11 @@ pub enum DecodeError {
     Unknown,
 }
 
-/// Decompresses the body to at most `most` bytes. Returns `None` if the body is not compressed.
+/// Decompresses the body to at most `max` bytes. Returns `None` if the body is not compressed.
 pub fn decoded(
     headers: &HeaderMap,
     body: &Bytes,
-    most: usize,
+    max: usize,
 ) -> Option<Result<Bytes, DecodeError>> {
     let mut named = headers.get_all(CONTENT_ENCODING).iter();
     let named_once = named.next()?;
@@ -55,7 +55,7 @@ pub fn decoded(
     if named.next().is_some() {
         return Some(Err(DecodeError::Unknown));
     }
-    let limit = most.min((body.len().saturating_mul(MAX_RATIO)).max(RATIO_FROM));
+    let limit = max.min((body.len().saturating_mul(MAX_RATIO)).max(RATIO_CHECK_THRESHOLD));
     let is = |name: &str| coding.eq_ignore_ascii_case(name);
     let read = |coding, reader: &mut dyn Read| Some(read_within(coding, reader, limit));
     let coded = &**body;
@@ -104,8 +104,8 @@ fn read_within(
     limit: usize,
 ) -> Result<Bytes, DecodeError> {
     let mut decoded = Vec::new();
-    let most = limit as u64 + 1;
-    let read = Read::take(reader, most).read_to_end(&mut decoded);
+    let max = limit as u64 + 1;
+    let read = Read::take(reader, max).read_to_end(&mut decoded);
     if decoded.len() > limit {
         return Err(DecodeError::TooLarge { limit });
     }
@@ -182,7 +182,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_coded_is_read_as_it_is() {
+    fn an_unencoded_body_is_unchanged() {
         let body = Bytes::from_static(TEXT);
         assert_eq!(decoded(&HeaderMap::new(), &body, 100), None);
         assert_eq!(read("identity", &body), None);
@@ -190,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_what_it_says_is_not_read() {
+    fn a_body_that_does_not_match_its_encoding_is_rejected() {
         let cut = |body: Bytes| body.slice(..body.len() - 3);
         let longer = |body: Bytes| Bytes::from([&*body, b"more"].concat());
         for (coding, body) in [
@@ -223,7 +223,7 @@ mod tests {
     }
 
     #[test]
-    fn a_bomb_is_read_up_to_its_bound() {
+    fn a_decompression_bomb_stops_at_the_limit() {
         let zeros = vec![0; 4 << 20];
         for body in [gzip(&zeros), gzip(&gzip(&zeros))] {
             let read = read("gzip", &body);
@@ -242,12 +242,15 @@ mod tests {
                 .len(),
             64 << 10
         );
-        let beyond = DecodeError::TooLarge { limit: 65_535 };
-        assert_eq!(decoded(&coded("gzip"), &exact, 65_535), Some(Err(beyond)));
+        let too_large = DecodeError::TooLarge { limit: 65_535 };
+        assert_eq!(
+            decoded(&coded("gzip"), &exact, 65_535),
+            Some(Err(too_large))
+        );
     }
 
     #[test]
-    fn no_brotli_window_is_wider_than_what_is_read_needs() {
+    fn the_brotli_window_is_bounded_by_the_read_limit() {
         // The low four bits specify windows of 2^24, 2^21 and 2^18 bytes.
         for (first, limit, narrow) in [
             (0xaf, 64 << 10, 0xa3),

@@ -79,7 +79,7 @@ mod tests {
     }
 
     #[test]
-    fn fields_are_read_and_files_are_passed_over() {
+    fn fields_are_read_and_files_are_skipped() {
         let body = [
             part("name=\"a\"", "1\r\n2"),
             part("name=\"file\"; filename=\"a.txt\"", "--not the boundary"),

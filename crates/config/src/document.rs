@@ -22,7 +22,7 @@ use keys::KeyLines;
 const MAX_MISTAKES: usize = 50;
 
 /// Number of characters after a syntax error that are searched for a likely cause.
-const NEAR: usize = 200;
+const CAUSE_SEARCH_CHARS: usize = 200;
 
 /// The root type of a configuration file. Every key must have a default, which replaces an invalid value.
 pub trait Shape: DeserializeOwned + Default {
@@ -69,13 +69,13 @@ impl Document {
     /// Like [`Self::read`], for text that is already in memory.
     pub fn parse<T: Shape>(text: &str, problems: &mut Problems) -> Option<(Self, T)> {
         let (root, errors) = DeTable::parse_recoverable(text);
-        let lines = LineIndex::of(text);
+        let lines = LineIndex::new(text);
         let document = Self {
-            lines: KeyLines::of(root.get_ref(), &|offset| lines.line(offset)),
+            lines: KeyLines::new(root.get_ref(), &|offset| lines.line(offset)),
         };
         let mut is_toml = true;
         for error in &errors {
-            let twice = document.twice(error, text, &lines);
+            let twice = document.duplicate_key_problem(error, text, &lines);
             is_toml &= twice.is_some();
             problems.add(twice.unwrap_or_else(|| syntax_error(error, text, &lines)));
         }
@@ -89,7 +89,12 @@ impl Document {
 
     /// If `error` is about a duplicate key or table, returns a problem that names the line of the first definition.
     /// Returns `None` for any other error.
-    fn twice(&self, error: &Error, text: &str, lines: &LineIndex) -> Option<Problem> {
+    fn duplicate_key_problem(
+        &self,
+        error: &Error,
+        text: &str,
+        lines: &LineIndex,
+    ) -> Option<Problem> {
         let at = error
             .span()
             .filter(|_| error.message().starts_with("duplicate key"))?
@@ -99,7 +104,7 @@ impl Document {
         let line = lines.line(at);
         let begin = before.rfind('\n').map_or(0, |end| end + 1);
         let whole = text.get(begin..)?.lines().next()?;
-        let (path, what, hint) = if let Some(path) = header(whole) {
+        let (path, message, hint) = if let Some(path) = header(whole) {
             (path, "this table", "merge the two tables")
         } else {
             let above = before[..begin]
@@ -115,14 +120,14 @@ impl Document {
                 .collect();
             (path, "this key", "remove one of the definitions")
         };
-        let what = match self
+        let message = match self
             .first(&path, &before[..begin])
             .filter(|first| *first < line)
         {
-            Some(first) => format!("{what} is defined twice, first at line {first}"),
-            None => format!("{what} is defined twice"),
+            Some(first) => format!("{message} is defined twice, first at line {first}"),
+            None => format!("{message} is defined twice"),
         };
-        Some(Problem::error(path, what).hint(hint).at(line))
+        Some(Problem::error(path, message).hint(hint).at(line))
     }
 
     /// Returns the line on which a key or table is first defined: the line of its header if `before` contains one, or
@@ -182,8 +187,8 @@ fn innermost(table: &DeTable<'_>, path: &mut KeyPath) {
         {
             value = first.get_ref();
         }
-        if let DeValue::Table(below) = value {
-            innermost(below, path);
+        if let DeValue::Table(nested) = value {
+            innermost(nested, path);
         }
     }
 }
@@ -192,7 +197,7 @@ fn innermost(table: &DeTable<'_>, path: &mut KeyPath) {
 struct LineIndex(Vec<usize>);
 
 impl LineIndex {
-    fn of(text: &str) -> Self {
+    fn new(text: &str) -> Self {
         Self(
             text.bytes()
                 .enumerate()
@@ -211,14 +216,18 @@ impl LineIndex {
 fn syntax_error(error: &Error, text: &str, lines: &LineIndex) -> Problem {
     // The parser appends "expected nothing" to errors about trailing input, which does not help the reader.
     let message = error.message().trim_end_matches(", expected nothing");
-    let what = format!("invalid TOML: {message}");
-    let problem = Problem::error(KeyPath::default(), what);
+    let description = format!("invalid TOML: {message}");
+    let problem = Problem::error(KeyPath::default(), description);
     let Some(span) = error.span() else {
         return problem;
     };
     let problem = problem.at(lines.line(span.start));
     let rest = text.get(span.start..).unwrap_or_default().chars();
-    match rest.take(NEAR).take_while(|c| *c != '\n').find_map(pasted) {
+    match rest
+        .take(CAUSE_SEARCH_CHARS)
+        .take_while(|c| *c != '\n')
+        .find_map(pasted)
+    {
         Some(hint) => problem.hint(hint),
         None => problem,
     }
@@ -226,7 +235,7 @@ fn syntax_error(error: &Error, text: &str, lines: &LineIndex) -> Problem {
 
 /// Returns a hint if the character is typical of text pasted from a web page and makes invalid TOML look valid.
 fn pasted(character: char) -> Option<String> {
-    let (what, cure) = match character {
+    let (message, hint) = match character {
         '‘'..='‟' => ("a typographic quote", "type a plain \" instead"),
         '\u{200b}'..='\u{200f}' | '\u{2060}' | '\u{feff}' => {
             ("an invisible character", "delete it")
@@ -238,7 +247,7 @@ fn pasted(character: char) -> Option<String> {
         _ => return None,
     };
     let code = u32::from(character);
-    Some(format!("this line has {what} (U+{code:04X}): {cure}"))
+    Some(format!("this line has {message} (U+{code:04X}): {hint}"))
 }
 
 /// Deserializes the file. Invalid entries are reported as problems and replaced by their defaults.
@@ -248,14 +257,14 @@ fn config<T: Shape>(
     lines: &LineIndex,
     problems: &mut Problems,
 ) -> T {
-    refuse_lists::<T>(root.get_mut(), &KeyPath::default(), problems);
+    reject_lists::<T>(root.get_mut(), &KeyPath::default(), problems);
     if let Ok(config) = T::deserialize(Deserializer::from(root)) {
         return config;
     }
     // Deserialization consumes the tables, which are many times larger than the text. Parsing an invalid file again
     // saves copying them for every valid file.
     let (mut root, _) = DeTable::parse_recoverable(text);
-    refuse_lists::<T>(root.get_mut(), &KeyPath::default(), &mut problems.none());
+    reject_lists::<T>(root.get_mut(), &KeyPath::default(), &mut problems.none());
     for _ in 0..MAX_MISTAKES {
         let error = match T::deserialize(Deserializer::from(root.clone())) {
             Ok(config) => return config,
@@ -273,11 +282,11 @@ fn config<T: Shape>(
         }
     }
     T::deserialize(Deserializer::from(root)).unwrap_or_else(|_| {
-        let what = format!(
+        let message = format!(
             "the file has more than {MAX_MISTAKES} invalid entries, so the rest was not checked"
         );
         problems.add(
-            Problem::error(KeyPath::default(), what)
+            Problem::error(KeyPath::default(), message)
                 .hint("fix the reported errors and check again"),
         );
         T::default()
@@ -286,18 +295,19 @@ fn config<T: Shape>(
 
 /// Reports each list that appears where a table is required, and replaces it with an empty table. The deserializer
 /// would otherwise read the list's elements as the table's fields, in order.
-fn refuse_lists<T: Shape>(table: &mut DeTable<'_>, above: &KeyPath, problems: &mut Problems) {
+fn reject_lists<T: Shape>(table: &mut DeTable<'_>, above: &KeyPath, problems: &mut Problems) {
     for (key, value) in table.iter_mut() {
         let path = above.then(key.get_ref());
         let keys: Vec<_> = path.keys().iter().map(String::as_str).collect();
         match value.get_mut() {
             _ if !T::is_table(&keys) => {}
-            DeValue::Table(below) => refuse_lists::<T>(below, &path, problems),
+            DeValue::Table(nested) => reject_lists::<T>(nested, &path, problems),
             list @ DeValue::Array(_) => {
                 *list = DeValue::Table(DeTable::new());
-                let what = "the value is a list, but must be a table";
-                problems
-                    .add(Problem::error(path.clone(), what).hint(format!("write it as [{path}]")));
+                let message = "the value is a list, but must be a table";
+                problems.add(
+                    Problem::error(path.clone(), message).hint(format!("write it as [{path}]")),
+                );
             }
             _ => {}
         }
@@ -326,11 +336,18 @@ fn take_out(table: &mut DeTable<'_>, span: &std::ops::Range<usize>) -> Option<Ke
 /// Applies `take_out` to a nested table, or to the tables in an array.
 fn take_out_below(value: &mut DeValue<'_>, span: &std::ops::Range<usize>) -> Option<KeyPath> {
     match value {
-        DeValue::Table(below) => take_out(below, span),
+        DeValue::Table(nested) => take_out(nested, span),
         DeValue::Array(list) => list.iter_mut().enumerate().find_map(|(index, element)| {
-            let below = take_out_below(element.get_mut(), span)?;
+            let nested = take_out_below(element.get_mut(), span)?;
             let element = KeyPath::default().element(index);
-            Some(element.keys().iter().chain(below.keys()).cloned().collect())
+            Some(
+                element
+                    .keys()
+                    .iter()
+                    .chain(nested.keys())
+                    .cloned()
+                    .collect(),
+            )
         }),
         _ => None,
     }

@@ -54,7 +54,7 @@ impl KeyPath {
     }
 
     /// Returns the path of the enclosing table, or `None` for the root.
-    pub fn above(&self) -> Option<Self> {
+    pub fn parent(&self) -> Option<Self> {
         let (_, above) = self.0.split_last()?;
         Some(Self(above.to_vec()))
     }
@@ -79,8 +79,8 @@ impl fmt::Display for KeyPath {
                     .bytes()
                     .all(|b| b.is_ascii_alphanumeric() || b"-_".contains(&b))
         };
-        for (place, key) in self.0.iter().enumerate() {
-            let dot = if place > 0 { "." } else { "" };
+        for (position, key) in self.0.iter().enumerate() {
+            let dot = if position > 0 { "." } else { "" };
             let index = key.strip_prefix('[').and_then(|key| key.strip_suffix(']'));
             if index.is_some_and(|index| index.parse::<usize>().is_ok()) {
                 f.write_str(key)?;
@@ -104,7 +104,7 @@ pub struct Problem {
     /// The 1-based line number in the file.
     pub line: Option<usize>,
     /// The description of the problem.
-    pub what: String,
+    pub message: String,
     /// Advice on how to fix the problem.
     pub hint: Option<String>,
 }
@@ -113,42 +113,42 @@ pub struct Problem {
 pub const CERTAIN_FAILURE: &str = "a call fails for every event";
 
 impl Problem {
-    /// Creates an error. If `what` contains a line that starts with `hint: `, the text from there on becomes the hint.
-    pub fn error(path: KeyPath, what: impl Into<String>) -> Self {
-        let what = what.into();
-        let (what, hint) = match what.split_once("\nhint: ") {
-            Some((what, hint)) => (what.to_owned(), Some(hint.to_owned())),
-            None => (what, None),
+    /// Creates an error. If `message` contains a line that starts with `hint: `, the text from there on becomes the hint.
+    pub fn error(path: KeyPath, message: impl Into<String>) -> Self {
+        let message = message.into();
+        let (message, hint) = match message.split_once("\nhint: ") {
+            Some((message, hint)) => (message.to_owned(), Some(hint.to_owned())),
+            None => (message, None),
         };
         Self {
             severity: Severity::Error,
             path,
             line: None,
-            what,
+            message,
             hint,
         }
     }
 
     /// Creates a warning. A hint is split off as in [`Self::error`].
-    pub fn warning(path: KeyPath, what: impl Into<String>) -> Self {
+    pub fn warning(path: KeyPath, message: impl Into<String>) -> Self {
         Self {
             severity: Severity::Warning,
-            ..Self::error(path, what)
+            ..Self::error(path, message)
         }
     }
 
     /// Creates an informational note. A hint is split off as in [`Self::error`].
-    pub fn note(path: KeyPath, what: impl Into<String>) -> Self {
+    pub fn note(path: KeyPath, message: impl Into<String>) -> Self {
         Self {
             severity: Severity::Note,
-            ..Self::error(path, what)
+            ..Self::error(path, message)
         }
     }
 
     /// Turns a warning of a certain failure into an error. `check` and the API's writes reject such a setting, but it must still
     /// load, because earlier releases accepted it.
     pub fn escalate(&mut self) {
-        if self.what.starts_with(CERTAIN_FAILURE) {
+        if self.message.starts_with(CERTAIN_FAILURE) {
             self.severity = Severity::Error;
         }
     }
@@ -174,7 +174,7 @@ impl fmt::Display for Problem {
         if !self.path.keys().is_empty() {
             write!(f, "{}: ", self.path)?;
         }
-        f.write_str(&self.what)
+        f.write_str(&self.message)
     }
 }
 
@@ -187,7 +187,7 @@ pub struct Problems {
 
 impl Problems {
     /// Creates an empty list of problems for `file`.
-    pub fn of(file: &Path) -> Self {
+    pub fn for_file(file: &Path) -> Self {
         Self {
             file: file.to_owned(),
             list: Vec::new(),
@@ -197,7 +197,7 @@ impl Problems {
     /// Returns an empty list of problems for the same file.
     #[must_use]
     pub fn none(&self) -> Self {
-        Self::of(&self.file)
+        Self::for_file(&self.file)
     }
 
     /// Adds a problem.
@@ -228,7 +228,7 @@ impl Problems {
         let errors = self.list.iter().filter(|p| p.severity == Severity::Error);
         let errors: HashSet<_> = errors.map(|problem| problem.path.clone()).collect();
         let is_new = |problem: &Problem| {
-            let mut above = std::iter::successors(Some(problem.path.clone()), KeyPath::above);
+            let mut above = std::iter::successors(Some(problem.path.clone()), KeyPath::parent);
             !above.any(|path| !path.keys().is_empty() && errors.contains(&path))
         };
         self.list.extend(later.list.into_iter().filter(is_new));
@@ -263,7 +263,7 @@ impl Problems {
                 "severity": problem.severity.to_string(),
                 "path": problem.path.to_string(),
                 "line": problem.line,
-                "what": problem.what,
+                "what": problem.message,
                 "hint": problem.hint,
             })
         };
@@ -351,15 +351,15 @@ pub fn io_reason(error: &io::Error) -> String {
 /// comparing them with each mistake would take quadratic time.
 pub fn nearest_of_few<'a>(
     name: &str,
-    what: &str,
+    noun: &str,
     known: impl IntoIterator<Item = &'a str>,
 ) -> String {
-    const FEW: usize = 100;
-    let known: Vec<_> = known.into_iter().take(FEW + 1).collect();
-    if known.len() > FEW {
-        format!("compare the name with those of the {what}")
+    const MAX_CANDIDATES: usize = 100;
+    let known: Vec<_> = known.into_iter().take(MAX_CANDIDATES + 1).collect();
+    if known.len() > MAX_CANDIDATES {
+        format!("compare the name with those of the {noun}")
     } else {
-        nearest(name, what, known)
+        nearest(name, noun, known)
     }
 }
 
@@ -367,19 +367,19 @@ pub fn nearest_of_few<'a>(
 const MAX_LISTED: usize = 500;
 
 /// Returns a hint that suggests the known name most similar to `name`, or lists all known names if none is similar.
-pub fn nearest<'a>(name: &str, what: &str, known: impl IntoIterator<Item = &'a str>) -> String {
+pub fn nearest<'a>(name: &str, noun: &str, known: impl IntoIterator<Item = &'a str>) -> String {
     let known: Vec<_> = known.into_iter().collect();
     // Ignore letter case and surrounding whitespace.
     let name = name.trim().to_lowercase();
     let distance = |known: &str| strsim::damerau_levenshtein(&name, &known.to_lowercase());
     let near = known.iter().map(|known| (distance(known), known)).min();
     match near {
-        None => format!("there are no {what}"),
+        None => format!("there are no {noun}"),
         // Suggest a name only if at most a third of its letters differ.
         Some((distance, near)) if distance <= near.len() / 3 => format!("did you mean `{near}`?"),
         _ if known.len() > MAX_LISTED => {
-            format!("none of the {} {what} has a similar name", known.len())
+            format!("none of the {} {noun} has a similar name", known.len())
         }
-        _ => format!("{what}: {}", known.join(", ")),
+        _ => format!("{noun}: {}", known.join(", ")),
     }
 }

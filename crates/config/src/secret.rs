@@ -112,8 +112,8 @@ impl SecretValue {
 
     /// Describes anything that an editor or shell probably added to the value, such as quotes or a byte order mark. The
     /// description never includes any part of the value.
-    pub fn oddity(&self) -> Option<&'static str> {
-        lint::of(self.expose())
+    pub fn lint_warning(&self) -> Option<&'static str> {
+        lint::check(self.expose())
     }
 }
 
@@ -202,7 +202,7 @@ hint: {}", file_hint(&error))
             }
             Self::Aws(secret) => {
                 let value = from.aws_secret(secret);
-                value.map_err(|why| format!("cannot read {secret}: {why}"))
+                value.map_err(|cause| format!("cannot read {secret}: {cause}"))
             }
             Self::Stored(index) => from.stored_secret(*index).map(SecretValue::of_variable).ok_or_else(|| format!("the value is {NO_REFERENCE}")),
         }

@@ -49,37 +49,37 @@ pub fn write(
             "{config} already exists: use it, or specify another file with `--config`"
         ));
     }
-    let cannot = |path: &Path, error: &io::Error| {
+    let io_error = |path: &Path, error: &io::Error| {
         let path = path.display();
         let reason = io_reason(error);
         format!("cannot write {path}: {reason}; choose a directory that this user can write to")
     };
     let directory = config.parent().unwrap_or(Path::new(""));
-    fs::create_dir_all(directory).map_err(|error| cannot(config, &error))?;
-    let mut made = Vec::new();
+    fs::create_dir_all(directory).map_err(|error| io_error(config, &error))?;
+    let mut created = Vec::new();
     let written = secrets.iter().try_for_each(|(name, secret)| {
         let path = directory.join(name);
-        made.push(match store_secret(&path, secret) {
+        created.push(match store_secret(&path, secret) {
             Ok(()) => FileOutcome::Wrote(path),
             Err(error) if error.kind() == ErrorKind::AlreadyExists => FileOutcome::Kept(path),
-            Err(error) => return Err(cannot(&path, &error)),
+            Err(error) => return Err(io_error(&path, &error)),
         });
         Ok(())
     });
     let written = written.and_then(|()| {
-        store(config, text.trim_end(), 0o644).map_err(|error| cannot(config, &error))
+        store(config, text.trim_end(), 0o644).map_err(|error| io_error(config, &error))
     });
     if let Err(error) = written {
-        for made in made {
-            if let FileOutcome::Wrote(path) = made {
+        for created in created {
+            if let FileOutcome::Wrote(path) = created {
                 // Ignore cleanup failures, because the original error is more useful.
                 let _ = fs::remove_file(path);
             }
         }
         return Err(error);
     }
-    made.insert(0, FileOutcome::Wrote(config.to_owned()));
-    Ok(made)
+    created.insert(0, FileOutcome::Wrote(config.to_owned()));
+    Ok(created)
 }
 
 /// Writes a secret to a new file that only its owner can read.

@@ -19,9 +19,9 @@ pub use rate::EventRate;
 
 /// The longest accepted duration, about 1000 years. The limit prevents overflow when a duration is added to the current
 /// time.
-pub const LONGEST: Duration = Duration::from_secs(1000 * 366 * 24 * 60 * 60);
+pub const MAX_DURATION: Duration = Duration::from_secs(1000 * 366 * 24 * 60 * 60);
 
-/// A duration of at most [`LONGEST`], written as `"300s"` or `"5m"`.
+/// A duration of at most [`MAX_DURATION`], written as `"300s"` or `"5m"`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Time(pub Duration);
 
@@ -93,7 +93,7 @@ impl Quantity for Time {
 
     fn parse(text: &str) -> Option<Self> {
         let duration = parse_duration(text)?;
-        (duration <= LONGEST).then_some(Self(duration))
+        (duration <= MAX_DURATION).then_some(Self(duration))
     }
 }
 
@@ -185,7 +185,7 @@ macro_rules! deserialize_with_unit {
 deserialize_with_unit!(Time, Size, Rate, Ttl);
 
 /// Formats a duration in the syntax of the configuration file.
-pub fn shown(duration: Duration) -> String {
+pub fn format_duration(duration: Duration) -> String {
     // Durations under ten minutes are shown in seconds, the usual unit for leases and the deduplication window.
     match duration.subsec_nanos() {
         0 if duration.as_secs() < 600 => format!("{}s", duration.as_secs()),

@@ -13,7 +13,7 @@ use ring::digest::{SHA256, digest};
 use zeroize::Zeroizing;
 
 /// How long files must stay unchanged before they are reloaded, so that a file is not read while it is being written.
-pub const SETTLED: Duration = Duration::from_millis(500);
+pub const SETTLE_TIME: Duration = Duration::from_millis(500);
 
 type FileDigest = [u8; 32];
 
@@ -29,14 +29,14 @@ pub struct FileStamp {
 
 impl FileStamp {
     /// Reads the metadata of a file, following symbolic links.
-    pub fn of(path: &Path) -> Option<Self> {
-        let of = std::fs::metadata(path).ok()?;
+    pub fn read(path: &Path) -> Option<Self> {
+        let metadata = std::fs::metadata(path).ok()?;
         Some(Self {
-            device: of.dev(),
-            inode: of.ino(),
-            size: of.size(),
-            modified: (of.mtime(), of.mtime_nsec()),
-            changed: (of.ctime(), of.ctime_nsec()),
+            device: metadata.dev(),
+            inode: metadata.ino(),
+            size: metadata.size(),
+            modified: (metadata.mtime(), metadata.mtime_nsec()),
+            changed: (metadata.ctime(), metadata.ctime_nsec()),
         })
     }
 }
@@ -75,7 +75,7 @@ impl WatchedFiles {
     ) -> Self {
         for path in paths {
             self.0.entry(path).or_insert_with_key(|path| {
-                let stamp = FileStamp::of(path);
+                let stamp = FileStamp::read(path);
                 let known = before
                     .0
                     .get(path)
@@ -122,6 +122,6 @@ pub fn config_path(config: &Path) -> Option<PathBuf> {
 
 /// Reads a regular file. Other file types are skipped, because reading a pipe, for example, could block forever.
 pub fn read_regular(path: &Path) -> Option<Vec<u8>> {
-    let is_file = std::fs::metadata(path).is_ok_and(|of| of.is_file());
+    let is_file = std::fs::metadata(path).is_ok_and(|metadata| metadata.is_file());
     is_file.then(|| std::fs::read(path).ok()).flatten()
 }

@@ -194,7 +194,7 @@ impl Input {
     }
 
     /// Returns the setting as the input shows it. It has one element, except for `Choices`.
-    pub fn shown(&self, settings: &Value) -> Vec<String> {
+    pub fn display_values(&self, settings: &Value) -> Vec<String> {
         let value = self.value(settings);
         let items = || {
             value
@@ -272,7 +272,7 @@ impl Input {
         };
         // A browser submits all line breaks alike.
         let shown = self
-            .shown(settings)
+            .display_values(settings)
             .concat()
             .replace("\r\n", "\n")
             .replace('\r', "\n");

@@ -187,8 +187,9 @@ fn route(method: MethodFilter, handler: impl PageHandler) -> MethodRouter<Arc<Pa
             // A nested router sees only the rest of the path.
             let rest = parts.uri.path().trim_start_matches("/console");
             let section = rest.split('/').nth(1).unwrap_or_default();
-            if let (None, Some(own), "") = (&visit.tenant, &visit.actor().tenant, section) {
-                return Redirect::to(&link(Some(own), "")).into_response();
+            if let (None, Some(actor_tenant), "") = (&visit.tenant, &visit.actor().tenant, section)
+            {
+                return Redirect::to(&link(Some(actor_tenant), "")).into_response();
             }
             let reply = handler(Arc::clone(&visit)).await;
             layout::respond(&visit, section, reply)

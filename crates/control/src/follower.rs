@@ -26,7 +26,7 @@ use replica::Replica;
 const LOG_TARGET: &str = "hookgate_control::follower";
 
 /// The time between checks if nobody waits for one.
-const POLL: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The minimum time between the starts of two checks, so that requests for unknown sources cannot overload the store.
 const MIN_INTERVAL: Duration = Duration::from_millis(10);
@@ -68,7 +68,7 @@ pub struct Deletion {
 struct FollowerStatus {
     is_unreachable: AtomicBool,
     has_loaded: AtomicBool,
-    troubles: Mutex<Vec<String>>,
+    problems: Mutex<Vec<String>>,
     deletions: Mutex<BTreeMap<String, Deletion>>,
 }
 
@@ -121,11 +121,11 @@ impl Follower {
 
     /// Adds the record of a parking store that could not be read at the start.
     pub async fn add_parking_record(&self, record: Option<String>) {
-        let (answer, answered) = oneshot::channel();
+        let (response, result) = oneshot::channel();
         let _ = self
             .requests
-            .send(FollowerRequest::ParkingRecord(record, answer));
-        let _ = answered.await;
+            .send(FollowerRequest::ParkingRecord(record, response));
+        let _ = result.await;
     }
 
     /// Returns whether this process has ever loaded the tenants, from the store or from its snapshot.
@@ -150,11 +150,11 @@ impl Follower {
 
     /// Like [`Self::refresh`], for a caller that has just reached the store.
     pub(crate) async fn check(&self, awaited: Awaited) -> bool {
-        let (answer, answered) = oneshot::channel();
+        let (response, result) = oneshot::channel();
         let _ = self
             .requests
-            .send(FollowerRequest::Check((awaited, answer)));
-        matches!(tokio::time::timeout(MAX_WAIT, answered).await, Ok(Ok(true)))
+            .send(FollowerRequest::Check((awaited, response)));
+        matches!(tokio::time::timeout(MAX_WAIT, result).await, Ok(Ok(true)))
     }
 
     /// Builds all tenants again, a few at a time, because the settings or plugins have changed.
@@ -163,9 +163,9 @@ impl Follower {
     }
 
     /// Describes the current problems with the store, the snapshot and single tenants.
-    pub fn troubles(&self) -> Vec<String> {
+    pub fn problems(&self) -> Vec<String> {
         self.status
-            .troubles
+            .problems
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
             .clone()
@@ -190,10 +190,10 @@ fn follow(
     waiting: &mut Vec<Waiter>,
 ) -> bool {
     /// The number of tenants that are rebuilt between two checks.
-    const REBUILT_AT_ONCE: usize = 50;
+    const REBUILD_BATCH_SIZE: usize = 50;
     loop {
         let interval = if waiting.is_empty() && !replica.is_rebuilding() {
-            POLL
+            POLL_INTERVAL
         } else {
             MIN_INTERVAL
         };
@@ -208,9 +208,9 @@ fn follow(
             match request {
                 FollowerRequest::Check(waiter) => waiting.push(waiter),
                 FollowerRequest::Rebuild => replica.invalidate_all(),
-                FollowerRequest::ParkingRecord(record, answer) => {
+                FollowerRequest::ParkingRecord(record, response) => {
                     replica.add_parking_record(record.as_deref());
-                    let _ = answer.send(());
+                    let _ = response.send(());
                 }
             }
         }
@@ -220,14 +220,14 @@ fn follow(
     }
     let is_checked = replica.check();
     replica.load_plugins(false);
-    for (awaited, answer) in std::mem::take(waiting) {
+    for (awaited, response) in std::mem::take(waiting) {
         match replica.is_current(&awaited) {
-            Some(is_current) => drop(answer.send(is_current && is_checked)),
-            None if answer.is_closed() => {}
-            None => waiting.push((awaited, answer)),
+            Some(is_current) => drop(response.send(is_current && is_checked)),
+            None if response.is_closed() => {}
+            None => waiting.push((awaited, response)),
         }
     }
-    replica.build(REBUILT_AT_ONCE);
+    replica.build(REBUILD_BATCH_SIZE);
     replica.save();
     true
 }

@@ -127,7 +127,7 @@ pub struct TokenDigest(pub(crate) [u8; 32]);
 
 impl TokenDigest {
     /// Hashes a token.
-    pub fn of(token: &[u8]) -> Self {
+    pub fn new(token: &[u8]) -> Self {
         Self(
             digest(&SHA256, token)
                 .as_ref()

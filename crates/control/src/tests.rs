@@ -112,11 +112,11 @@ impl Site {
         let keys = keys
             .iter()
             .map(|key| EncryptionKey::new(key.as_bytes()).unwrap());
-        let tenant = TenantDocument::of_file(&FILE_TENANT.parse::<toml::Table>().unwrap().into());
+        let tenant = TenantDocument::from_file(&FILE_TENANT.parse::<toml::Table>().unwrap().into());
         Arc::new(ControlSettings {
             location: self.location.clone(),
             keys: Keyring::new(keys.collect()).unwrap(),
-            admin_token: Some(TokenDigest::of(ADMIN.as_bytes())),
+            admin_token: Some(TokenDigest::new(ADMIN.as_bytes())),
             file_tenants: [("in-file".into(), tenant)].into(),
             global_destinations: ["archive".into(), "acme/global".into()].into(),
             allows_destinations: true,

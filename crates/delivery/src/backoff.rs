@@ -41,9 +41,9 @@ pub const CONFLICTS: Backoff = Backoff {
 };
 
 impl Backoff {
-    /// Returns the delay after `attempts` failed attempts. If the destination requested a delay (`asked`), the result
+    /// Returns the delay after `attempts` failed attempts. If the destination requested a delay (`retry_after`), the result
     /// is that delay, capped at [`MOST_ASKED`], plus up to one second of jitter.
-    pub fn wait(&self, attempts: u32, asked: Option<Duration>) -> Duration {
+    pub fn wait(&self, attempts: u32, retry_after: Option<Duration>) -> Duration {
         let first = u64::try_from(self.first.as_millis()).unwrap_or(u64::MAX);
         let doubled = ExponentialBackoff::from_millis(2).factor(first);
         let mut bounds = std::iter::once(self.first).chain(doubled);
@@ -52,8 +52,8 @@ impl Backoff {
             .unwrap_or(self.most)
             .min(self.most)
             .mul_f64(fastrand::f64());
-        asked.map_or(jittered, |asked| {
-            asked.min(MOST_ASKED) + jittered.min(Duration::from_secs(1))
+        retry_after.map_or(jittered, |retry_after| {
+            retry_after.min(MOST_ASKED) + jittered.min(Duration::from_secs(1))
         })
     }
 }
@@ -63,26 +63,27 @@ mod tests {
     use super::*;
 
     /// Samples many delays and returns the shortest and the longest, rounded to seconds.
-    fn range(attempts: u32, asked: Option<u64>) -> (u128, u128) {
+    fn range(attempts: u32, retry_after: Option<u64>) -> (u128, u128) {
         let backoff = Backoff {
             attempts: 5,
             first: Duration::from_secs(1),
             most: Duration::from_secs(10),
         };
-        let waits = (0..2_000).map(|_| backoff.wait(attempts, asked.map(Duration::from_secs)));
+        let waits =
+            (0..2_000).map(|_| backoff.wait(attempts, retry_after.map(Duration::from_secs)));
         let waits = waits.map(|wait| (wait.as_millis() + 500) / 1_000);
         (waits.clone().min().unwrap(), waits.max().unwrap())
     }
 
     #[test]
-    fn waits_double_up_to_the_bound_and_may_be_anything_below() {
-        for (attempts, most) in [(1, 1), (2, 2), (3, 4), (4, 8), (5, 10), (u32::MAX, 10)] {
-            assert_eq!(range(attempts, None), (0, most));
+    fn delays_double_up_to_the_maximum_with_full_jitter() {
+        for (attempts, max_delay) in [(1, 1), (2, 2), (3, 4), (4, 8), (5, 10), (u32::MAX, 10)] {
+            assert_eq!(range(attempts, None), (0, max_delay));
         }
     }
 
     #[test]
-    fn what_the_destination_asks_for_is_the_least_and_has_a_bound() {
+    fn retry_after_sets_the_minimum_delay_and_is_capped() {
         assert_eq!(range(4, Some(30)), (30, 31));
         assert_eq!(range(1, Some(u64::MAX)), (600, 601));
     }

@@ -363,7 +363,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn failures_in_a_row_open_it_and_one_probe_decides() {
+    async fn consecutive_failures_open_the_circuit_and_one_probe_decides_whether_it_closes() {
         let breaker = breaker();
         breaker.acquire().await.failed();
         breaker.acquire().await.succeeded();
@@ -371,19 +371,24 @@ mod tests {
         assert!(!breaker.is_open(), "not in a row");
         breaker.acquire().await.failed();
         assert!(breaker.is_open());
-        let began = Instant::now();
+        let started_at = Instant::now();
         let probe = breaker.acquire().await;
-        assert_eq!(began.elapsed().as_secs(), 30);
+        assert_eq!(started_at.elapsed().as_secs(), 30);
         let second = tokio::time::timeout(Duration::from_hours(1), breaker.acquire());
         assert!(second.await.is_err(), "one probe at a time");
         probe.failed();
         breaker.acquire().await.succeeded();
-        assert_eq!((began + Duration::from_secs(3_660)).elapsed().as_secs(), 0);
+        assert_eq!(
+            (started_at + Duration::from_secs(3_660))
+                .elapsed()
+                .as_secs(),
+            0
+        );
         assert!(!breaker.is_open());
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_probe_that_is_cancelled_leaves_the_way_to_another() {
+    async fn a_cancelled_probe_allows_another_probe() {
         let breaker = breaker();
         breaker.acquire().await.failed();
         breaker.acquire().await.failed();
@@ -394,13 +399,13 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_pause_outlasts_late_answers_and_ends_by_resume_alone() {
+    async fn a_pause_ignores_late_results_and_ends_only_on_resume() {
         let breaker = breaker();
-        let well = breaker.acquire().await;
-        let ill = breaker.acquire().await;
+        let succeeding = breaker.acquire().await;
+        let failing = breaker.acquire().await;
         breaker.acquire().await.pause();
-        well.succeeded();
-        ill.failed();
+        succeeding.succeeded();
+        failing.failed();
         let next = tokio::time::timeout(Duration::from_hours(99), breaker.acquire());
         assert!(next.await.is_err() && breaker.is_open());
         tokio::join!(biased; breaker.acquire(), async { breaker.resume() });

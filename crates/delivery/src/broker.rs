@@ -7,13 +7,13 @@ use std::time::Duration;
 use crate::event::Event;
 
 /// The maximum number of messages in one SQS request (an SQS quota).
-pub const BATCH: usize = 10;
+pub const BATCH_SIZE: usize = 10;
 
 /// The maximum time that a message can stay invisible after one receive, including extensions (an SQS quota).
-pub const MOST_HIDDEN: Duration = Duration::from_hours(12);
+pub const MAX_VISIBILITY_TIMEOUT: Duration = Duration::from_hours(12);
 
 /// The delay after a failed request to the queue.
-pub const REST: Duration = Duration::from_secs(2);
+pub const RETRY_DELAY: Duration = Duration::from_secs(2);
 
 /// The receipt handle of a received message, which is needed to delete the message or change its visibility.
 pub type Receipt = String;

@@ -115,14 +115,14 @@ impl<D: Deliver> Destination<D> {
     /// Waits until the concurrency limit, the rate limit and the circuit breaker allow an attempt.
     #[doc(hidden)]
     pub async fn turn(&self, order: ProbeOrder) -> Turn<'_> {
-        let (permit, place) = match self.call.pace() {
+        let (permit, slot) = match self.call.pace() {
             Some(pace) => pace.turn(&self.breaker, order).await,
             None => (self.breaker.acquire_for(order).await, None),
         };
         if permit.is_probe() {
             self.call.reconnect();
         }
-        (permit, place)
+        (permit, slot)
     }
 
     /// Returns whether the destination's rate limit is low.
@@ -147,11 +147,11 @@ impl<D: Deliver> Destination<D> {
                 .map_err(disambiguate)
         });
         attempt.catch_unwind().await.unwrap_or_else(|panic| {
-            let said = panic.downcast_ref::<String>().map(String::as_str);
-            let said = said
+            let message = panic.downcast_ref::<String>().map(String::as_str);
+            let message = message
                 .or(panic.downcast_ref::<&str>().copied())
                 .unwrap_or("no message");
-            Err(Failure::Permanent(format!("the handler panicked: {said}")).into())
+            Err(Failure::Permanent(format!("the handler panicked: {message}")).into())
         })
     }
 
@@ -160,7 +160,7 @@ impl<D: Deliver> Destination<D> {
     pub async fn attempt(
         &self,
         event: &Received<'_>,
-        (permit, _place): Turn<'_>,
+        (permit, _slot): Turn<'_>,
         response: &mut ResponseCapture,
     ) -> Result<(), FailedAttempt> {
         let outcome = self.send(event, &TemplatedHead::default(), response).await;

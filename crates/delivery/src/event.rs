@@ -33,13 +33,13 @@ impl Event {
         message
             .attributes
             .retain(|(name, _)| name != hookgate_interfaces::payloads::KEPT_ATTRIBUTE);
-        let effect = match Received::read_unresolved(&message) {
+        let idempotency_key = match Received::read_unresolved(&message) {
             Ok(received) => received.effect().into_owned(),
             // The gateway did not write this message. It will be parked and identified by its deduplication id.
             Err(_) => message.deduplication_id.clone(),
         };
         Self {
-            effect,
+            effect: idempotency_key,
             message,
             body,
             // SQS sequence numbers have 20 digits today. Pad to 40 in case they grow.
@@ -65,8 +65,14 @@ impl Event {
     }
 
     /// Returns the idempotency key, which identifies the event across receives.
-    pub fn known_by(&self) -> &str {
+    pub fn idempotency_key(&self) -> &str {
         &self.effect
+    }
+
+    /// The former name of [`Self::idempotency_key`].
+    #[deprecated(note = "renamed to `idempotency_key`")]
+    pub fn known_by(&self) -> &str {
+        self.idempotency_key()
     }
 
     /// Returns the value of a message attribute.
@@ -115,8 +121,12 @@ impl Event {
 }
 
 /// Returns the context of an event that no gateway has received. It is the same for the same arguments.
-pub fn synthetic_context<'a>(plugin: &'a str, effect: &'a str, received_at: u64) -> Context<'a> {
-    let hash = digest(&SHA256, effect.as_bytes());
+pub fn synthetic_context<'a>(
+    plugin: &'a str,
+    idempotency_key: &'a str,
+    received_at: u64,
+) -> Context<'a> {
+    let hash = digest(&SHA256, idempotency_key.as_bytes());
     let delivery = hash.as_ref().first_chunk().copied().unwrap_or_default();
     Context {
         v: CONTEXT_VERSION,
@@ -128,7 +138,7 @@ pub fn synthetic_context<'a>(plugin: &'a str, effect: &'a str, received_at: u64)
             version: env!("CARGO_PKG_VERSION").into(),
         },
         generation: 0,
-        effect: effect.into(),
+        effect: idempotency_key.into(),
         sequence: None,
         id: None,
         unsigned: Vec::new(),

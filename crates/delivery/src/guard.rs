@@ -4,14 +4,14 @@ use hookgate_message::Received;
 
 use crate::outcome::Failure;
 
-/// Returns [`Failure::OutOfOrder`] unless the event's version (`comes`) is exactly one more than the stored version
-/// (`has`).
-pub fn expect_next(has: i64, comes: i64) -> Result<(), Failure> {
-    if has.checked_add(1) == Some(comes) {
+/// Returns [`Failure::OutOfOrder`] unless the event's version (`incoming`) is exactly one more than the stored version
+/// (`current`).
+pub fn expect_next(current: i64, incoming: i64) -> Result<(), Failure> {
+    if current.checked_add(1) == Some(incoming) {
         Ok(())
     } else {
         Err(Failure::OutOfOrder(format!(
-            "version {comes} does not follow version {has}"
+            "version {incoming} does not follow version {current}"
         )))
     }
 }
@@ -29,26 +29,26 @@ pub fn expect_unchanged(rows: u64) -> Result<(), Failure> {
 /// Returns the sequence number that the provider assigned to the event within its ordering key.
 pub fn sequence(event: &Received<'_>) -> Result<i64, Failure> {
     let written = event.context.sequence.as_deref();
-    let wrong = match written.map(|text| text.trim().parse()) {
+    let message = match written.map(|text| text.trim().parse()) {
         _ if event.subject.is_none() => "the event has no ordering key",
         Some(Ok(number @ 0..)) => return Ok(number),
         Some(_) => "the event's sequence is not an integer from 0 to 2^63 - 1",
         None => "the event has no sequence number",
     };
     Err(Failure::Permanent(format!(
-        "{wrong}\n\
+        "{message}\n\
          hint: `first_sequence` needs a source that numbers each key's events; route events from other sources to \
          another destination"
     )))
 }
 
-/// The first character of a [`place`]. It sorts before all digits.
-pub const PLACE_PREFIX: char = '-';
+/// The first character of a [`sequence_position`]. It sorts before all digits.
+pub const POSITION_PREFIX: char = '-';
 
 /// Returns the sort position of a parked event that has a provider's sequence number. Such events sort by that number,
 /// and before all events that are positioned by the queue's sequence number.
-pub fn place(sequence: i64) -> String {
-    format!("{PLACE_PREFIX}{sequence:020}")
+pub fn sequence_position(sequence: i64) -> String {
+    format!("{POSITION_PREFIX}{sequence:020}")
 }
 
 #[cfg(test)]
@@ -60,18 +60,21 @@ mod tests {
     #[test]
     fn only_the_next_version_passes() {
         assert_eq!(expect_next(1, 2), Ok(()));
-        for (has, comes) in [(1, 3), (1, 1), (2, 1), (i64::MAX, i64::MIN)] {
-            let said = format!("version {comes} does not follow version {has}");
-            assert_eq!(expect_next(has, comes), Err(Failure::OutOfOrder(said)));
+        for (current, incoming) in [(1, 3), (1, 1), (2, 1), (i64::MAX, i64::MIN)] {
+            let message = format!("version {incoming} does not follow version {current}");
+            assert_eq!(
+                expect_next(current, incoming),
+                Err(Failure::OutOfOrder(message))
+            );
         }
         assert!(matches!(expect_unchanged(0), Err(Failure::Conflict(_))));
         assert_eq!(expect_unchanged(1), Ok(()));
     }
 
     #[test]
-    fn an_event_without_key_or_number_is_told_what_it_lacks() {
-        let of = |event: Event| sequence(&Event::read(&event.whole()).unwrap());
-        assert_eq!(of(numbered("e", " 007", 1)), Ok(7));
+    fn the_error_names_the_missing_key_or_sequence_number() {
+        let sequence_of = |event: Event| sequence(&Event::read(&event.whole()).unwrap());
+        assert_eq!(sequence_of(numbered("e", " 007", 1)), Ok(7));
         for (event, expected) in [
             (sample("a", "e", 1), "no ordering key"),
             (numbered("e", "1", 1).with("sequence", "x"), "no sequence"),
@@ -79,10 +82,10 @@ mod tests {
             (numbered("e", "-1", 1), "not an integer"),
             (numbered("e", "9223372036854775808", 1), "not an integer"),
         ] {
-            let said = of(event).unwrap_err();
+            let message = sequence_of(event).unwrap_err();
             assert!(
-                !said.may_pass() && said.to_string().contains(expected),
-                "{said}"
+                !message.may_pass() && message.to_string().contains(expected),
+                "{message}"
             );
         }
     }

@@ -72,12 +72,12 @@ impl WorkerHistory {
 
     /// Records that an event waits in the backlog or behind a parked event.
     pub fn waiting(&self, event: &Event, destination: &str, is_key_parked: bool) {
-        let place = if is_key_parked {
+        let location = if is_key_parked {
             "behind a parked event of its key"
         } else {
             "in the backlog"
         };
-        self.step(event, StepKind::Waiting, destination, place);
+        self.step(event, StepKind::Waiting, destination, location);
     }
 
     /// Records that other destinations get the event instead.
@@ -110,12 +110,12 @@ impl WorkerHistory {
         );
     }
 
-    /// `place` is the tenant's backlog, or empty.
-    pub fn unmatched(&self, event: &Event, place: &str) {
+    /// `location` is the tenant's backlog, or empty.
+    pub fn unmatched(&self, event: &Event, location: &str) {
         self.step(
             event,
             StepKind::Filtered,
-            place,
+            location,
             "no route matches its type",
         );
     }

@@ -38,7 +38,7 @@ impl fmt::Display for ItemPosition {
 impl ItemPosition {
     /// Returns the item that a stored error names. The error is the only evidence that every release writes, and that lasts
     /// as long as the parked event: progress records expire in DynamoDB.
-    pub(crate) fn in_error(mut error: &str) -> Option<Self> {
+    pub(crate) fn parse_from_error(mut error: &str) -> Option<Self> {
         while QUOTING_ERRORS.iter().any(|start| error.starts_with(start)) {
             error = error.split_once(": ")?.1;
         }
@@ -67,7 +67,7 @@ impl ItemPosition {
 
 /// Keeps a destination's own error from being mistaken for the failure of an item.
 pub(crate) fn disambiguate(failed: FailedAttempt) -> FailedAttempt {
-    if ItemPosition::in_error(&failed.failure.to_string()).is_some() {
+    if ItemPosition::parse_from_error(&failed.failure.to_string()).is_some() {
         failed.prefixed("the destination reported: ")
     } else {
         failed

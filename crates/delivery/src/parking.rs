@@ -41,7 +41,7 @@ pub const FINISHED: &str = "*";
 
 /// Appended to an event's sequence number for as long as a different event occupies that position. A queue that was
 /// recreated reuses sequence numbers.
-pub const NEXT_PLACE: char = '+';
+pub const COLLISION_SUFFIX: char = '+';
 
 /// The number of events per page when reading a key. Each event can be up to 1 MiB.
 pub const EVENTS_PAGE: usize = 50;
@@ -185,8 +185,8 @@ impl ParkedTotals {
 
 /// A durable store for parked events and delivery progress.
 ///
-/// In the methods, `group` is an ordering key ([`Event::group`]), `known_by` is an idempotency key
-/// ([`Event::known_by`]), and `now` is the time in milliseconds since the Unix epoch.
+/// In the methods, `group` is an ordering key ([`Event::group`]), `idempotency_key` is an idempotency key
+/// ([`Event::idempotency_key`]), and `now` is the time in milliseconds since the Unix epoch.
 ///
 /// # Cancel safety
 ///
@@ -233,7 +233,7 @@ pub trait Parking: Send + Sync + 'static {
         limit: usize,
     ) -> impl Future<Output = Result<Vec<ParkedEvent>, ParkingError>> + Send;
 
-    /// Acquires or renews this worker's lease on a key that is marked for retry. The lease lasts for [`TAKEN`]. Returns
+    /// Acquires or renews this worker's lease on a key that is marked for retry. The lease lasts for [`LEASE_DURATION`]. Returns
     /// `None` if the key is no longer marked for retry or another worker holds the lease.
     fn take(
         &self,
@@ -262,18 +262,21 @@ pub trait Parking: Send + Sync + 'static {
     /// Returns the names of the destinations that have already received an event.
     fn done(
         &self,
-        known_by: &str,
+        idempotency_key: &str,
     ) -> impl Future<Output = Result<Vec<String>, ParkingError>> + Send;
 
     /// Records the names of the destinations that have received an event.
     fn progress(
         &self,
-        known_by: &str,
+        idempotency_key: &str,
         done: &[String],
     ) -> impl Future<Output = Result<(), ParkingError>> + Send;
 
     /// Deletes the progress record of an acknowledged event.
-    fn forget(&self, known_by: &str) -> impl Future<Output = Result<(), ParkingError>> + Send;
+    fn forget(
+        &self,
+        idempotency_key: &str,
+    ) -> impl Future<Output = Result<(), ParkingError>> + Send;
 
     /// Applies an operator's change. The change may be interrupted partway, but never takes effect before its audit
     /// record is durable. A worker that holds the lease on an affected key keeps the lease.
@@ -304,13 +307,13 @@ pub async fn first(
 }
 
 /// The duration of a worker's lease on a key that it is retrying. The lease expires unless the worker renews it.
-pub const TAKEN: Duration = Duration::from_secs(15);
+pub const LEASE_DURATION: Duration = Duration::from_secs(15);
 
 /// A lease that ends more than this many milliseconds from now was granted before the clock was set back, and counts as
-/// expired. The margin over [`TAKEN`] allows for clock skew and slow requests.
+/// expired. The margin over [`LEASE_DURATION`] allows for clock skew and slow requests.
 pub const MAX_LEASE_AHEAD: u64 = 60_000;
 
-/// Returns [`TAKEN`], unless a test has shortened it.
+/// Returns [`LEASE_DURATION`], unless a test has shortened it.
 pub fn lease_duration() -> Duration {
-    hookgate_process::failpoint::timer("key-lease", TAKEN)
+    hookgate_process::failpoint::timer("key-lease", LEASE_DURATION)
 }

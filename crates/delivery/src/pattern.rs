@@ -1,7 +1,7 @@
 //! Matches text against the patterns of routes and commands.
 
 /// Returns whether `text` matches `pattern`, in which `*` matches any text, including the empty string.
-pub fn fits(pattern: &str, text: &str) -> bool {
+pub fn matches_pattern(pattern: &str, text: &str) -> bool {
     let Some((head, rest)) = pattern.split_once('*') else {
         return pattern == text;
     };
@@ -27,7 +27,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_star_is_any_text() {
+    fn a_star_matches_any_text() {
         for (pattern, text, expected) in [
             ("*", "", true),
             ("a*", "abc", true),
@@ -41,7 +41,7 @@ mod tests {
             ("abc", "abcd", false),
             ("a**c", "abc", true),
         ] {
-            assert_eq!(fits(pattern, text), expected, "{pattern} {text}");
+            assert_eq!(matches_pattern(pattern, text), expected, "{pattern} {text}");
         }
     }
 }

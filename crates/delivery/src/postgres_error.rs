@@ -35,13 +35,13 @@ impl From<Error> for Failure {
             Some(code) if OUTAGES.iter().any(|class| code.starts_with(class)) => {
                 Self::unavailable(reason)
             }
-            None if is_of_the_connection(&error) => Self::unavailable(reason),
+            None if is_connection_error(&error) => Self::unavailable(reason),
             _ => Self::Permanent(reason),
         }
     }
 }
 
-fn is_of_the_connection(error: &Error) -> bool {
+fn is_connection_error(error: &Error) -> bool {
     error.is_closed()
         || error
             .source()
@@ -50,23 +50,26 @@ fn is_of_the_connection(error: &Error) -> bool {
 
 /// Formats an error with its SQLSTATE, the function and line that raised it, and a hint.
 pub fn describe(error: &Error) -> String {
-    let Some(said) = error.as_db_error() else {
+    let Some(db_error) = error.as_db_error() else {
         let mut text = chain(error);
-        if let Some((_, hint)) = CONNECTION_HINTS.iter().find(|(of, _)| text.contains(of)) {
+        if let Some((_, hint)) = CONNECTION_HINTS
+            .iter()
+            .find(|(pattern, _)| text.contains(pattern))
+        {
             let _ = write!(text, "\nhint: {hint}");
         }
         return text;
     };
-    let code = said.code().code();
-    let mut text = format!("{} (SQLSTATE {code})", said.message());
-    let place = said.where_().and_then(|stack| stack.lines().last());
-    for (label, more) in [
-        ("detail", said.detail()),
-        ("in", place),
-        ("hint", hint(code).or(said.hint())),
+    let code = db_error.code().code();
+    let mut text = format!("{} (SQLSTATE {code})", db_error.message());
+    let location = db_error.where_().and_then(|stack| stack.lines().last());
+    for (label, extra) in [
+        ("detail", db_error.detail()),
+        ("in", location),
+        ("hint", hint(code).or(db_error.hint())),
     ] {
-        if let Some(more) = more {
-            let _ = write!(text, "\n{label}: {more}");
+        if let Some(extra) = extra {
+            let _ = write!(text, "\n{label}: {extra}");
         }
     }
     text

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use hookgate_config::units::shown;
+use hookgate_config::units::format_duration;
 
 use crate::outcome::Failure;
 
@@ -77,7 +77,7 @@ impl Horizon {
 
     /// Returns an error message that lists the durations if `ttl` is not longer than their sum.
     #[doc(hidden)]
-    pub fn objection(&self, ttl: Duration) -> Option<String> {
+    pub fn ttl_error(&self, ttl: Duration) -> Option<String> {
         let [queue, dead, parking, provider] = self.parts().map(in_days);
         (ttl <= self.sum()).then(|| {
             format!(
@@ -97,9 +97,9 @@ fn in_days(time: Duration) -> String {
     let rest = Duration::from_secs(time.as_secs() % 86_400);
     let days = format!("{days}day{}", if days == 1 { "" } else { "s" });
     match (time == rest, rest.is_zero()) {
-        (true, _) => shown(rest),
+        (true, _) => format_duration(rest),
         (false, true) => days,
-        (false, false) => days + &shown(rest),
+        (false, false) => days + &format_duration(rest),
     }
 }
 
@@ -119,7 +119,7 @@ pub struct Processed {
 pub trait ProcessedTable: Send + Sync {
     /// Returns an error message if the TTL is too short. `seen` contains the observed queue retention periods and
     /// parking age.
-    fn objection(&self, seen: &Horizon) -> Option<String>;
+    fn ttl_error(&self, seen: &Horizon) -> Option<String>;
 
     /// Deletes a destination's rows that are older than both the TTL and the horizon. Returns their number.
     async fn prune(&self, destination: &str, seen: &Horizon) -> Result<u64, Failure>;

@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use hookgate_process::circuit_breaker::grown;
+use hookgate_process::circuit_breaker::grown_interval;
 use tokio::time::{Instant, sleep};
 
 use crate::backoff::Backoff;
@@ -189,10 +189,14 @@ impl Retries {
             backoff.wait(1, after)
         } else {
             // Grow the delay as slowly as the interval between probes, so that delivery resumes soon after an outage.
-            let most = backoff
+            let max = backoff
                 .most
-                .min(grown(FIRST_COOLDOWN.max(backoff.first), age));
-            Backoff { most, ..*backoff }.wait(self.failures, after)
+                .min(grown_interval(FIRST_COOLDOWN.max(backoff.first), age));
+            Backoff {
+                most: max,
+                ..*backoff
+            }
+            .wait(self.failures, after)
         })
     }
 
@@ -201,12 +205,12 @@ impl Retries {
     pub async fn expired(&self, destination: &Destination<impl Deliver>) {
         let breaker = &destination.breaker;
         while let Some(max_age) = destination.call.max_age().filter(|_| !self.is_new()) {
-            let left = max_age.saturating_sub(self.age(breaker).unwrap_or_default());
-            if left.is_zero() {
+            let remaining = max_age.saturating_sub(self.age(breaker).unwrap_or_default());
+            if remaining.is_zero() {
                 return;
             }
             // The clock stands still during a pause, so a short remainder would make this loop spin.
-            sleep(left.max(if breaker.is_paused() {
+            sleep(remaining.max(if breaker.is_paused() {
                 FIRST_COOLDOWN
             } else {
                 Duration::ZERO

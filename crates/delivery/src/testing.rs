@@ -102,8 +102,8 @@ impl FailedAttempt {
 
 /// Returns an event with the ordering key `a` and the given provider sequence number.
 pub fn numbered(id: &str, sequence: &str, in_queue: u64) -> Event {
-    let with = format!(r#""sequence":"{sequence}","generation""#);
-    let mut event = sample("a", id, in_queue).with("\"generation\"", &with);
+    let replacement = format!(r#""sequence":"{sequence}","generation""#);
+    let mut event = sample("a", id, in_queue).with("\"generation\"", &replacement);
     let subject = ("ce-subject".into(), "a".into());
     event.message.attributes.push(subject);
     event
@@ -127,9 +127,9 @@ pub fn failed(event: Event) -> ParkedEvent {
 }
 
 /// Returns a command for one key, or for all keys.
-pub fn command(what: CommandKind, key: Option<&str>) -> Command {
+pub fn command(kind: CommandKind, key: Option<&str>) -> Command {
     Command {
-        what,
+        what: kind,
         which: KeyFilter {
             key: key.map(str::to_owned),
             ..KeyFilter::default()
@@ -140,8 +140,8 @@ pub fn command(what: CommandKind, key: Option<&str>) -> Command {
 }
 
 /// Runs a [`command`] that must succeed.
-pub async fn asked(parking: &impl Parking, what: CommandKind, key: Option<&str>) -> Report {
-    command(what, key).run(parking, NOON).await.unwrap()
+pub async fn run_command(parking: &impl Parking, kind: CommandKind, key: Option<&str>) -> Report {
+    command(kind, key).run(parking, NOON).await.unwrap()
 }
 
 /// Returns the ids of a key's first ten parked events.

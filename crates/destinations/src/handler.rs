@@ -59,7 +59,7 @@ pub struct Handler<H> {
     /// The function that handles each event.
     pub handle: H,
     /// The timeout of each call.
-    pub within: Duration,
+    pub timeout: Duration,
 }
 
 impl<H, F> Deliver for Handler<H>
@@ -68,9 +68,10 @@ where
     F: Future<Output = Result<(), Failure>> + Send,
 {
     async fn deliver(&self, event: &Received<'_>) -> Result<(), Failure> {
-        let within = self.within;
-        let late = |_| Failure::transient(format!("the handler did not finish within {within:?}"));
-        timeout(within, (self.handle)(event.into()))
+        let time_limit = self.timeout;
+        let late =
+            |_| Failure::transient(format!("the handler did not finish within {time_limit:?}"));
+        timeout(time_limit, (self.handle)(event.into()))
             .await
             .map_err(late)?
     }
@@ -84,9 +85,9 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn a_handler_gets_its_event_and_is_cut_off_at_its_time_limit() {
+    async fn a_handler_receives_its_event_and_is_cancelled_on_timeout() {
         let request = r#""method":"PUT","headers":[["x-shop","north"]],"generation""#;
-        let whole = sample("a", "e1", 1).with("\"generation\"", request).whole();
+        let message = sample("a", "e1", 1).with("\"generation\"", request).whole();
         let handle = |event: Webhook| async move {
             assert_eq!(
                 (
@@ -103,11 +104,11 @@ mod tests {
         };
         let handler = Handler {
             handle,
-            within: Duration::from_secs(7),
+            timeout: Duration::from_secs(7),
         };
-        let ended = handler.deliver(&Event::read(&whole).unwrap()).await;
+        let result = handler.deliver(&Event::read(&message).unwrap()).await;
         assert_eq!(
-            ended,
+            result,
             Err(Failure::transient("the handler did not finish within 7s"))
         );
     }

@@ -127,15 +127,15 @@ impl Http {
             options.redactor.add_basic_auth(header);
         }
         let transport = &options.transport;
-        let within = settings.connect_timeout;
+        let time_limit = settings.connect_timeout;
         let allow_private = settings.allow_private;
         let tokens = options.oauth2.map(|oauth2| {
-            let client = transport.token_client(within, allow_private);
+            let client = transport.token_client(time_limit, allow_private);
             TokenSource::new(oauth2, client, settings.timeout)
         });
         Ok(Self {
             pace: Pace::new(settings.max_concurrent, settings.max_per_second),
-            client: transport.client(within, allow_private),
+            client: transport.client(time_limit, allow_private),
             forwarding: Forwarding {
                 mode: options.request,
                 is_signed: !secrets.is_empty(),
@@ -164,7 +164,7 @@ impl Http {
     #[doc(hidden)]
     pub fn origin(&self) -> String {
         let url = &self.settings.url;
-        let authority = url.authority().map_or("", |it| it.as_str());
+        let authority = url.authority().map_or("", |value| value.as_str());
         format!("{}://{authority}", url.scheme_str().unwrap_or_default())
     }
 
@@ -193,7 +193,8 @@ impl Http {
         let (response, token) = self
             .authorized(|| self.request(event, head), deadline)
             .await?;
-        self.judge(response, token.as_deref(), capture).await
+        self.classify_response(response, token.as_deref(), capture)
+            .await
     }
 
     /// Gets a resource of at most `limit` bytes. `path` is appended to the URL.
@@ -218,7 +219,7 @@ impl Http {
         if response.status().is_success() {
             response::read_whole(response, limit, deadline, &self.statuses).await
         } else {
-            self.judge(response, token.as_deref(), &mut ResponseCapture::default())
+            self.classify_response(response, token.as_deref(), &mut ResponseCapture::default())
                 .await
                 .map(|_| Response::default())
         }
@@ -243,7 +244,7 @@ impl Http {
         Ok((response, Some(token)))
     }
 
-    async fn judge(
+    async fn classify_response(
         &self,
         response: Response<Incoming>,
         token: Option<&Token>,
@@ -253,7 +254,7 @@ impl Http {
             Some(token) => token.redactor.apply(self.redactor.apply(text)),
             None => self.redactor.apply(text),
         };
-        response::judge(response, &self.statuses, redact, now(), capture).await
+        response::classify_response(response, &self.statuses, redact, now(), capture).await
     }
 
     async fn exchange(
@@ -323,15 +324,19 @@ impl Http {
 /// A request, or the reason why it could not be built.
 pub type BuiltRequest = Result<Request<Full<Bytes>>, Box<dyn Error + Send + Sync>>;
 
-/// Sets the headers `own`, and removes those that an application might mistake for them.
+/// Sets the headers `own_headers`, and removes those that an application might mistake for them.
 fn replace_headers(
     headers: &mut HeaderMap,
-    own: &HeaderMap,
+    own_headers: &HeaderMap,
 ) -> Result<(), http::header::MaxSizeReached> {
-    if own.is_empty() {
+    if own_headers.is_empty() {
         return Ok(());
     }
-    let is_own = |name: &str| own.keys().any(|own| is_same_name(own.as_str(), name));
+    let is_own = |name: &str| {
+        own_headers
+            .keys()
+            .any(|own_headers| is_same_name(own_headers.as_str(), name))
+    };
     let imitations: Vec<_> = headers
         .keys()
         .filter(|name| is_own(name.as_str()))
@@ -340,7 +345,8 @@ fn replace_headers(
     for name in imitations {
         headers.remove(name);
     }
-    own.iter()
+    own_headers
+        .iter()
         .try_for_each(|(name, value)| headers.try_insert(name, value.clone()).map(drop))
 }
 

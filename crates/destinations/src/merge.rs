@@ -103,7 +103,7 @@ impl Merge {
                 MergeTarget::Stage(stage) => stage.check().await,
             }
         };
-        within(*timeout, check).await
+        with_timeout(*timeout, check).await
     }
 }
 
@@ -114,9 +114,9 @@ impl Deliver for Merge {
             tokio::spawn(Arc::clone(&self.settings).batches(entries));
             waiting
         });
-        let (attempt, answer) = oneshot::channel();
+        let (attempt, receiver) = oneshot::channel();
         let _ = waiting.send((line(event, wall_ms())?, attempt));
-        answer
+        receiver
             .await
             .unwrap_or_else(|_| Err(Failure::unavailable("the event's batch was not written")))
     }
@@ -136,38 +136,38 @@ impl MergeSettings {
     async fn batches(self: Arc<Self>, mut entries: mpsc::UnboundedReceiver<PendingRow>) {
         while let Some(first) = entries.recv().await {
             let mut batch = vec![first];
-            let mut over = std::pin::pin!(sleep(self.linger));
+            let mut linger_timer = std::pin::pin!(sleep(self.linger));
             while batch.len() < self.max_events {
                 tokio::select! {
                     biased;
                     Some(entry) = entries.recv() => batch.push(entry),
-                    () = &mut over => break,
+                    () = &mut linger_timer => break,
                 }
             }
             // Skip cancelled attempts, because another worker may have received their events.
             batch.retain(|(_, attempt)| !attempt.is_closed());
             let (lines, attempts): (Vec<_>, Vec<_>) = batch.into_iter().unzip();
-            for (attempt, answer) in attempts.into_iter().zip(self.answers(&lines).await) {
-                let _ = attempt.send(answer);
+            for (attempt, result) in attempts.into_iter().zip(self.merge_lines(&lines).await) {
+                let _ = attempt.send(result);
             }
         }
     }
 
     /// Writes a batch and returns the result for each line. A rejected batch is split in half repeatedly until the
     /// invalid lines are isolated.
-    async fn answers(&self, lines: &[String]) -> Vec<Result<(), Failure>> {
-        let mut answers = Vec::new();
+    async fn merge_lines(&self, lines: &[String]) -> Vec<Result<(), Failure>> {
+        let mut results = Vec::new();
         let mut parts = vec![lines];
         while let Some(part) = parts.pop().filter(|part| !part.is_empty()) {
-            match within(self.timeout, self.write(part)).await {
+            match with_timeout(self.timeout, self.write(part)).await {
                 Err(Failure::Permanent(_)) if part.len() > 1 => {
                     let (first, second) = part.split_at(part.len() / 2);
                     parts.extend([second, first]);
                 }
-                answer => answers.resize(answers.len() + part.len(), answer),
+                result => results.resize(results.len() + part.len(), result),
             }
         }
-        answers
+        results
     }
 
     async fn write(&self, lines: &[String]) -> Result<(), Failure> {
@@ -183,7 +183,7 @@ impl MergeSettings {
 
 /// Applies the timeout to a batch. Timeouts and transient errors are reported as an outage, because no single event
 /// causes them.
-async fn within(
+async fn with_timeout(
     limit: Duration,
     work: impl Future<Output = Result<(), Failure>>,
 ) -> Result<(), Failure> {
@@ -194,7 +194,7 @@ async fn within(
     };
     match timeout(limit, Box::pin(work)).await.map_err(late)? {
         Err(Failure::Transient { reason, after }) => Err(Failure::Unavailable { reason, after }),
-        ended => ended,
+        result => result,
     }
 }
 

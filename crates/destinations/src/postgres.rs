@@ -17,7 +17,7 @@ use hookgate_delivery::guard;
 use hookgate_delivery::outcome::{FailedAttempt, Failure, ResponseCapture};
 use hookgate_delivery::processed::Processed;
 use hookgate_message::{Context, Received};
-use hookgate_postgres::{Database, DatabaseSettings, RequiredVersion, STATEMENT, within};
+use hookgate_postgres::{Database, DatabaseSettings, RequiredVersion, STATEMENT, with_timeout};
 use inbox::BatchedInbox;
 use tokio_postgres::types::{ToSql, Type};
 
@@ -61,7 +61,7 @@ impl Postgres {
     /// Creates a destination without connecting to its database.
     #[doc(hidden)]
     pub fn new(settings: PostgresSettings) -> Self {
-        let at_once = settings
+        let concurrency = settings
             .max_concurrent
             .min(settings.database.max_connections);
         let database = guarded(settings.database, settings.first_sequence);
@@ -92,7 +92,7 @@ impl Postgres {
             guards_sequence: settings.first_sequence.is_some(),
             statement,
             timeout: settings.timeout,
-            pace: Pace::new(at_once, settings.max_per_second),
+            pace: Pace::new(concurrency, settings.max_per_second),
         }
     }
 
@@ -123,8 +123,8 @@ impl Postgres {
         let connection = database.connection().await?;
         let allowed = "SELECT has_function_privilege(to_regprocedure($1), 'EXECUTE')";
         let parameters = [(&signature as _, Type::TEXT)];
-        let row = within(STATEMENT, connection.query_typed_one(allowed, &parameters)).await;
-        let wrong = match connection.end(row)?.try_get(0)? {
+        let row = with_timeout(STATEMENT, connection.query_typed_one(allowed, &parameters)).await;
+        let message = match connection.end(row)?.try_get(0)? {
             Some(true) => return Ok(()),
             Some(false) => format!("the role may not call {signature}\nhint: grant EXECUTE on it"),
             None => format!(
@@ -132,7 +132,7 @@ impl Postgres {
                  hint: create the function with this single argument, or correct `function`"
             ),
         };
-        Err(Failure::unavailable(wrong))
+        Err(Failure::unavailable(message))
     }
 }
 
@@ -185,8 +185,8 @@ impl Deliver for Postgres {
         let connection = self.database.connection().await;
         let connection = connection.map_err(FailedAttempt::unreachable)?;
         let effect = connection.execute_typed(&self.statement, &parameters);
-        let ended = within(self.timeout, effect).await;
-        response.is_repeat = connection.end(ended)? == 0;
+        let result = with_timeout(self.timeout, effect).await;
+        response.is_repeat = connection.end(result)? == 0;
         Ok(())
     }
 

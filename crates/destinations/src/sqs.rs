@@ -27,7 +27,7 @@ use tokio::sync::OnceCell;
 use tokio::time::Instant;
 
 /// The error codes with which SQS rejects an individual message. Any other error would affect every message.
-const REFUSALS: [&str; 2] = ["InvalidMessageContents", "InvalidParameterValue"];
+const PERMANENT_ERRORS: [&str; 2] = ["InvalidMessageContents", "InvalidParameterValue"];
 
 /// The age at which a client and its connections are replaced, so that a change of DNS takes effect.
 const MAX_AGE: Duration = Duration::from_mins(1);
@@ -55,17 +55,17 @@ impl QueueRole {
     /// SQS acknowledges and discards a message if it has seen its id in the last five minutes, so only attempts at the
     /// same delivery may share one.
     fn deduplication_id(&self, event: &Received<'_>) -> String {
-        let effect = event.effect();
+        let idempotency_key = event.effect();
         let generation = event.context.generation;
         match self {
-            Self::Relay => id(&effect),
+            Self::Relay => id(&idempotency_key),
             // The event does not identify its replay job, and a copy is better than a discarded replay.
             Self::Worker { .. } if event.context.has_flag(REPLAYED) => {
                 uuid::Uuid::new_v4().to_string()
             }
             // A refetch or a changed transform can put another item under the same key.
             Self::Worker { destination } => id(&format!(
-                "{destination}:{generation}:{effect}:{}",
+                "{destination}:{generation}:{idempotency_key}:{}",
                 hookgate_payloads::sha256_hex(&event.body)
             )),
         }
@@ -132,7 +132,7 @@ impl Queue {
         };
         self.config
             .get_or_init(|| async {
-                let shared = Box::pin(calls.config_through(self.proxy.clone())).await;
+                let shared = Box::pin(calls.config_with_proxy(self.proxy.clone())).await;
                 self.settings.client_config(&shared)
             })
             .await
@@ -141,16 +141,16 @@ impl Queue {
     /// Checks that the queue exists and is accessible.
     #[doc(hidden)]
     pub async fn check(&self) -> Result<(), Failure> {
-        let asked = self
+        let request = self
             .client()
             .await
             .get_queue_attributes()
             .queue_url(&self.settings.url);
-        let refused = |error| {
+        let to_error = |error| {
             let hint = "check the URL, and that the environment's credentials allow sqs:GetQueueAttributes";
             Failure::unavailable(format!("{}\nhint: {hint}", failed(&error)))
         };
-        asked.send().await.map(drop).map_err(refused)
+        request.send().await.map(drop).map_err(to_error)
     }
 }
 
@@ -180,10 +180,11 @@ impl Deliver for Queue {
             .message_body(String::from_utf8_lossy(&message.body));
         Box::pin(send.send()).await.map(drop).map_err(|error| {
             let reason = failed(&error).to_string();
-            if error
-                .code()
-                .is_some_and(|code| REFUSALS.iter().any(|refusal| code.starts_with(refusal)))
-            {
+            if error.code().is_some_and(|code| {
+                PERMANENT_ERRORS
+                    .iter()
+                    .any(|prefix| code.starts_with(prefix))
+            }) {
                 Failure::Permanent(reason).into()
             } else {
                 match self.role {
@@ -276,8 +277,8 @@ mod tests {
 
     #[test]
     fn only_attempts_at_the_same_delivery_share_a_deduplication_id() {
-        let whole = sample("a", "e1", 1).whole();
-        let mut event = Event::read(&whole).unwrap();
+        let message = sample("a", "e1", 1).whole();
+        let mut event = Event::read(&message).unwrap();
         let first = worker("a").deduplication_id(&event);
         assert_eq!(worker("a").deduplication_id(&event), first);
         assert_ne!(worker("b").deduplication_id(&event), first);
@@ -298,9 +299,9 @@ mod tests {
 
     #[test]
     fn a_replayed_event_with_a_fetched_body_becomes_an_ordinary_message() {
-        let whole = sample("a", "e1", 1).whole();
+        let full_message = sample("a", "e1", 1).whole();
         for body in [&b""[..], b"\xff", b"text"] {
-            let mut event = Event::read(&whole).unwrap();
+            let mut event = Event::read(&full_message).unwrap();
             event.body = body.into();
             event.context.v = hookgate_message::POINTER_VERSION;
             event.context.flags.push(REPLAYED.into());

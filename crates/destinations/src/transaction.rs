@@ -15,7 +15,7 @@ use hookgate_delivery::guard;
 use hookgate_delivery::outcome::{FailedAttempt, Failure};
 use hookgate_delivery::processed::Processed;
 use hookgate_message::Received;
-use hookgate_postgres::{Database, DatabaseSettings, within};
+use hookgate_postgres::{Database, DatabaseSettings, with_timeout};
 use tokio_postgres::error::SqlState;
 use tokio_postgres::types::Type;
 use tokio_postgres::{Client, Transaction};
@@ -31,7 +31,7 @@ pub struct InTransaction<H> {
     handle: H,
     processed: Processed,
     database: Database,
-    within: Duration,
+    timeout: Duration,
     first: String,
     last: String,
     /// The statement that enforces the provider's sequence, if `first_sequence` is set.
@@ -47,7 +47,7 @@ where
     pub fn new(
         name: &str,
         database: DatabaseSettings,
-        within: Duration,
+        time_limit: Duration,
         first_sequence: Option<u32>,
         handle: H,
     ) -> Self {
@@ -57,7 +57,7 @@ where
         // for hours.
         let first = format!(
             "SELECT {{schema}}.is_first($1, $2), set_config('idle_in_transaction_session_timeout', '{}', true)",
-            within.as_millis().max(1)
+            time_limit.as_millis().max(1)
         );
         let last = "SELECT FROM {schema}.processed_events WHERE effect = $1 AND destination = $2";
         Self {
@@ -71,7 +71,7 @@ where
             processed: database.processed(name.to_owned()),
             database,
             handle,
-            within,
+            timeout: time_limit,
             pace,
         }
     }
@@ -83,9 +83,9 @@ where
         client: &mut Client,
         event: &Received<'_>,
     ) -> Result<Result<(), Failure>, Failure> {
-        let effect = event.effect();
+        let idempotency_key = event.effect();
         let row = [
-            (&effect as _, Type::TEXT),
+            (&idempotency_key as _, Type::TEXT),
             (&self.processed.destination as _, Type::TEXT),
         ];
         let transaction = client.transaction().await?;
@@ -101,17 +101,17 @@ where
                 transaction.execute_typed(guard, &key).await?;
             }
             match (self.handle)(event.into(), &transaction).await {
-                own @ Err(Failure::Transient { .. }) => {
-                    return Ok(transaction.rollback().await.map(|()| own)?);
+                handler_error @ Err(Failure::Transient { .. }) => {
+                    return Ok(transaction.rollback().await.map(|()| handler_error)?);
                 }
                 handled => handled?,
             }
             // Check that the transaction is still intact. COMMIT on an aborted transaction rolls back without reporting
             // an error.
             match transaction.execute_typed(&self.last, &row).await {
-                Ok(0) => return Err(undone("rolled the transaction back")),
+                Ok(0) => return Err(rollback_failure("rolled the transaction back")),
                 Err(error) if error.code() == Some(&SqlState::IN_FAILED_SQL_TRANSACTION) => {
-                    return Err(undone("ignored a statement that failed"));
+                    return Err(rollback_failure("ignored a statement that failed"));
                 }
                 found => found?,
             };
@@ -120,9 +120,9 @@ where
     }
 }
 
-fn undone(how: &str) -> Failure {
+fn rollback_failure(reason: &str) -> Failure {
     Failure::Permanent(format!(
-        "the handler {how} and returned `Ok`: none of its writes were committed\n\
+        "the handler {reason} and returned `Ok`: none of its writes were committed\n\
          hint: return the error, or use a savepoint around statements that may fail"
     ))
 }
@@ -140,8 +140,8 @@ where
     async fn try_deliver(&self, event: &Received<'_>) -> Result<(), FailedAttempt> {
         let connection = self.database.connection().await;
         let mut connection = connection.map_err(FailedAttempt::unreachable)?;
-        let ended = within(self.within, self.transact(&mut connection, event)).await;
-        Ok(connection.end(ended)??)
+        let result = with_timeout(self.timeout, self.transact(&mut connection, event)).await;
+        Ok(connection.end(result)??)
     }
 
     fn pace(&self) -> Option<&Pace> {

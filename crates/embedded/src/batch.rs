@@ -47,28 +47,28 @@ struct ClaimSlot {
 
 impl<'request> WriteBatch<'_, 'request> {
     /// Applies one operation and returns its result.
-    pub(super) fn ask(
+    pub(super) fn apply_operation(
         &mut self,
-        ask: &'request WriteOperation,
+        operation: &'request WriteOperation,
     ) -> Result<WriteResult, RecordError> {
-        match ask {
+        match operation {
             WriteOperation::Accept(acceptance) => self.accept(acceptance),
             WriteOperation::Settle(settlement) => {
                 self.settle(settlement).map(|()| WriteResult::Settled)
             }
-            WriteOperation::Forget(key, asked) => {
-                self.forget(key, asked).map(WriteResult::Forgotten)
+            WriteOperation::Forget(key, request) => {
+                self.forget(key, request).map(WriteResult::Forgotten)
             }
             WriteOperation::Send(message, lease) => self.send(message, lease),
             WriteOperation::ContinueAfter(sequence) => {
                 self.log.counters.next = self.log.counters.next.max(sequence + 1);
                 Ok(WriteResult::Opened)
             }
-            WriteOperation::Open | WriteOperation::Tidy => Ok(WriteResult::Opened),
-            WriteOperation::Consume(asked) if asked.is_move() && self.index.is_disk_full => {
+            WriteOperation::Open | WriteOperation::Maintain => Ok(WriteResult::Opened),
+            WriteOperation::Consume(request) if request.is_move() && self.index.is_disk_full => {
                 Ok(WriteResult::DiskFull)
             }
-            WriteOperation::Consume(asked) => self.consume(asked).map(WriteResult::Consumed),
+            WriteOperation::Consume(request) => self.consume(request).map(WriteResult::Consumed),
         }
     }
 
@@ -112,14 +112,14 @@ impl<'request> WriteBatch<'_, 'request> {
         Ok(())
     }
 
-    fn forget(&mut self, key: &'request str, asked: &ReopenRequest) -> Result<bool, RecordError> {
+    fn forget(&mut self, key: &'request str, request: &ReopenRequest) -> Result<bool, RecordError> {
         let slot = self.find_claim(key)?;
-        let Some(next) = rules::forget(slot.claim.as_ref(), asked, self.now) else {
+        let Some(next) = rules::forget(slot.claim.as_ref(), request, self.now) else {
             return Ok(false);
         };
         // The accepted claim was the only record of when generation 0 was sent.
         let sent_at = slot.claim.as_ref().and_then(|claim| claim.accepted_at);
-        if let Some(sent_at) = sent_at.filter(|_| asked.generation == 0) {
+        if let Some(sent_at) = sent_at.filter(|_| request.generation == 0) {
             self.remember(key, sent_at);
         }
         self.record(key, slot, &next);
@@ -195,7 +195,7 @@ impl<'request> WriteBatch<'_, 'request> {
         self.index.add(
             queue,
             header.sequence,
-            IndexEntry::new(header, &MessageOwner::of(message), location),
+            IndexEntry::new(header, &MessageOwner::from_message(message), location),
         );
         header.sequence
     }

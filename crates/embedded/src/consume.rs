@@ -24,15 +24,15 @@ use super::record::{Receipt, RecordError, decode_message};
 use super::retention::RetentionClock;
 use super::storage::entry::{Counters, LogEntry};
 use super::storage::frame::decode;
-use super::{Embedded, WriteOperation, WriteResult, ended};
+use super::{Embedded, WriteOperation, WriteResult, writer_stopped};
 
 const LOG_TARGET: &str = "hookgate::embedded::consume";
 
 /// The maximum number of messages that one transaction deletes or moves for one request.
-pub(super) const AT_ONCE: usize = 2_000;
+pub(super) const MAX_PER_TRANSACTION: usize = 2_000;
 
 /// The maximum time for which a delete can be repeated with the same handle. This is far longer than an SDK retries.
-const RECEIPT_KEPT: Duration = Duration::from_mins(5);
+const RECEIPT_RETENTION: Duration = Duration::from_mins(5);
 
 /// A consumer operation for the writer thread.
 pub(super) enum ConsumeOperation {
@@ -49,20 +49,20 @@ pub(super) enum ConsumeOperation {
     Purge(QueueId, u64),
     /// Moves dead letters back to the event queue. The fields are an exclusive upper bound on the sequence number and
     /// the maximum number of messages.
-    Revive(u64, usize),
+    Redrive(u64, usize),
     /// Deletes messages that have exceeded their retention period.
     Expire,
 }
 
 impl ConsumeOperation {
     pub(super) fn is_move(&self) -> bool {
-        matches!(self, Self::Revive(..))
+        matches!(self, Self::Redrive(..))
     }
 }
 
 /// The result of a consumer operation, which is returned only after the commit.
 pub(super) enum ConsumeResult {
-    Given(Vec<(u64, MessageState)>),
+    Received(Vec<(u64, MessageState)>),
     Each(Vec<Result<(), HandleError>>),
     Removed(usize),
 }
@@ -100,7 +100,7 @@ impl SharedQueues {
         if self.policy.limits_from == LimitsFrom::Start {
             counters.limited_from.get_or_insert(counters.next);
         }
-        let mut index = MessageIndex::of(
+        let mut index = MessageIndex::from_entries(
             self.policy.clone(),
             stored,
             counters.limited_from,
@@ -115,9 +115,9 @@ impl WriteBatch<'_, '_> {
     /// Applies a consumer operation.
     pub(super) fn consume(
         &mut self,
-        asked: &ConsumeOperation,
+        operation: &ConsumeOperation,
     ) -> Result<ConsumeResult, RecordError> {
-        match asked {
+        match operation {
             ConsumeOperation::Receive {
                 queue,
                 max,
@@ -131,10 +131,13 @@ impl WriteBatch<'_, '_> {
                 }
                 self.expire(*queue);
                 let attempt = attempt.as_deref();
-                let ReceiveSelection { given, dead } =
-                    self.index
-                        .pick(*queue, (*max, *capacity), *hide_ms, attempt, self.now);
-                for (sequence, entry) in &given {
+                let ReceiveSelection {
+                    messages: selected,
+                    dead,
+                } = self
+                    .index
+                    .pick(*queue, (*max, *capacity), *hide_ms, attempt, self.now);
+                for (sequence, entry) in &selected {
                     self.log
                         .append(LogEntry::Received(*sequence, entry.receive));
                 }
@@ -148,7 +151,7 @@ impl WriteBatch<'_, '_> {
                     );
                     self.move_to(QueueId::Dead, sequence, entry)?;
                 }
-                Ok(ConsumeResult::Given(given))
+                Ok(ConsumeResult::Received(selected))
             }
             ConsumeOperation::Delete(handles) => {
                 let each = handles.iter().map(|handle| self.delete(*handle));
@@ -159,14 +162,14 @@ impl WriteBatch<'_, '_> {
                 Ok(ConsumeResult::Each(each.collect()))
             }
             ConsumeOperation::Purge(queue, before) => {
-                let purged = self.index.purge(*queue, *before, AT_ONCE);
+                let purged = self.index.purge(*queue, *before, MAX_PER_TRANSACTION);
                 for (sequence, state) in &purged {
                     self.remove_with_receipt(*sequence, state);
                 }
                 Ok(ConsumeResult::Removed(purged.len()))
             }
-            ConsumeOperation::Revive(before, limit) => {
-                let limit = (*limit).min(AT_ONCE);
+            ConsumeOperation::Redrive(before, limit) => {
+                let limit = (*limit).min(MAX_PER_TRANSACTION);
                 let leaving = self.index.leave(QueueId::Dead, *before, limit, self.now);
                 let moved = leaving.len();
                 for (sequence, entry) in leaving {
@@ -220,7 +223,7 @@ impl WriteBatch<'_, '_> {
         let until = state
             .receive
             .hidden_until
-            .min(self.now + millis(RECEIPT_KEPT));
+            .min(self.now + millis(RECEIPT_RETENTION));
         if until > self.now {
             self.log.put(
                 Receipt::key(sequence),
@@ -250,8 +253,8 @@ impl WriteBatch<'_, '_> {
             (receive.receives, receive.first_received) = (0, 0);
         }
         (receive.moved_at, receive.hidden_until) = (self.now, 0);
-        let held = decode_message(&self.log.read(entry.location)?)?;
-        let sequence = self.enqueue(to, &held.message, held.sent_at);
+        let stored = decode_message(&self.log.read(entry.location)?)?;
+        let sequence = self.enqueue(to, &stored.message, stored.sent_at);
         self.log.append(LogEntry::Received(sequence, receive));
         self.log.append(LogEntry::Removed(from));
         self.index.set_receive_state(sequence, receive, self.now);
@@ -262,12 +265,12 @@ impl WriteBatch<'_, '_> {
     pub(super) fn sweep(&mut self) -> bool {
         QueueId::ALL
             .map(|queue| self.expire(queue))
-            .contains(&AT_ONCE)
+            .contains(&MAX_PER_TRANSACTION)
     }
 
     /// Deletes some messages that have exceeded their retention period, and returns how many were deleted.
     fn expire(&mut self, queue: QueueId) -> usize {
-        let expired = self.index.expire(queue, AT_ONCE, self.now);
+        let expired = self.index.expire(queue, MAX_PER_TRANSACTION, self.now);
         for sequence in &expired {
             self.log.append(LogEntry::Removed(*sequence));
         }
@@ -289,33 +292,33 @@ impl WriteBatch<'_, '_> {
 impl Embedded {
     pub(super) async fn consume(
         &self,
-        asked: ConsumeOperation,
+        operation: ConsumeOperation,
     ) -> Result<ConsumeResult, QueueError> {
-        told(self.ask(WriteOperation::Consume(asked)).await)
+        consume_result(self.submit(WriteOperation::Consume(operation)).await)
     }
 
     /// Reads the messages that a receive selected. This is called after the commit that hides them.
     async fn read(
         &self,
         queue: QueueId,
-        given: Vec<(u64, MessageState)>,
+        selected: Vec<(u64, MessageState)>,
     ) -> Result<Vec<ReceivedMessage>, QueueError> {
-        let database = self.database().await.map_err(refused)?;
-        let mut taken = Vec::with_capacity(given.len());
-        for (sequence, state) in given {
-            let held = self.read_message(&database, sequence, &state)?;
-            taken.extend(held.map(|held| ReceivedMessage {
+        let database = self.database().await.map_err(to_queue_error)?;
+        let mut received = Vec::with_capacity(selected.len());
+        for (sequence, state) in selected {
+            let stored = self.read_message(&database, sequence, &state)?;
+            received.extend(stored.map(|stored| ReceivedMessage {
                 handle: ReceiptHandle {
                     queue,
                     sequence,
                     nonce: state.receive.nonce,
                 },
-                held,
+                stored,
                 since: state.since(),
                 first_received: state.receive.first_received,
             }));
         }
-        Ok(taken)
+        Ok(received)
     }
 
     /// Returns the queue depth to compare with the backpressure water marks, or `None` while the marks are not in
@@ -337,7 +340,7 @@ impl Embedded {
     pub async fn swept_state(&self, queue: QueueId) -> Result<QueueState, QueueError> {
         self.queues.index().tick(self.clock.monotonic());
         if self.queues.index().has_expired(self.clock.wall_ms()) {
-            while let ConsumeResult::Removed(AT_ONCE..) =
+            while let ConsumeResult::Removed(MAX_PER_TRANSACTION..) =
                 self.consume(ConsumeOperation::Expire).await?
             {}
         }
@@ -345,14 +348,16 @@ impl Embedded {
     }
 }
 
-pub(super) fn told(done: Result<WriteResult, StoreError>) -> Result<ConsumeResult, QueueError> {
-    match done.map_err(refused)? {
-        WriteResult::Consumed(told) => Ok(told),
-        _ => Err(refused(ended())),
+pub(super) fn consume_result(
+    done: Result<WriteResult, StoreError>,
+) -> Result<ConsumeResult, QueueError> {
+    match done.map_err(to_queue_error)? {
+        WriteResult::Consumed(result) => Ok(result),
+        _ => Err(to_queue_error(writer_stopped())),
     }
 }
 
-pub(super) fn refused(error: StoreError) -> QueueError {
+pub(super) fn to_queue_error(error: StoreError) -> QueueError {
     match error {
         StoreError::Refused(reason) => QueueError::Refused(reason),
         StoreError::Busy(reason) => QueueError::Busy(reason),
@@ -360,10 +365,10 @@ pub(super) fn refused(error: StoreError) -> QueueError {
     }
 }
 
-fn each(told: ConsumeResult) -> Vec<Result<(), HandleError>> {
-    match told {
+fn per_handle_results(result: ConsumeResult) -> Vec<Result<(), HandleError>> {
+    match result {
         ConsumeResult::Each(each) => each,
-        ConsumeResult::Given(_) | ConsumeResult::Removed(_) => Vec::new(),
+        ConsumeResult::Received(_) | ConsumeResult::Removed(_) => Vec::new(),
     }
 }
 
@@ -371,31 +376,31 @@ impl Consume for Embedded {
     async fn receive(
         &self,
         queue: QueueId,
-        asked: &ReceiveRequest,
+        request: &ReceiveRequest,
     ) -> Result<Vec<ReceivedMessage>, QueueError> {
-        let ends = Instant::now() + asked.wait;
+        let ends = Instant::now() + request.wait;
         loop {
             let mut changed = std::pin::pin!(self.queues.changed.notified());
             changed.as_mut().enable();
             let (is_ready, is_first, next) = {
                 let mut index = self.queues.index();
                 let now = self.clock.wall_ms();
-                let (is_ready, next) = index.is_ready(queue, asked.attempt.as_deref(), now);
+                let (is_ready, next) = index.is_ready(queue, request.attempt.as_deref(), now);
                 let next = next.map(|next| Duration::from_millis(next.saturating_sub(now).max(1)));
                 (is_ready, index.limits() == LimitsStatus::Pending, next)
             };
             if is_ready || is_first {
-                let told = self.consume(ConsumeOperation::Receive {
+                let result = self.consume(ConsumeOperation::Receive {
                     queue,
-                    max: asked.max,
-                    capacity: asked.capacity,
-                    hide_ms: millis(asked.visibility),
-                    attempt: asked.attempt.clone(),
+                    max: request.max,
+                    capacity: request.capacity,
+                    hide_ms: millis(request.visibility),
+                    attempt: request.attempt.clone(),
                 });
-                if let ConsumeResult::Given(given) = told.await?
-                    && !given.is_empty()
+                if let ConsumeResult::Received(selected) = result.await?
+                    && !selected.is_empty()
                 {
-                    return self.read(queue, given).await;
+                    return self.read(queue, selected).await;
                 }
             }
             // Also wake up when the next visibility timeout expires, because no commit signals that.
@@ -406,7 +411,7 @@ impl Consume for Embedded {
             tokio::select! {
                 () = changed => {}
                 () = sleep_until(wakes) => {}
-                () = asked.stop.cancelled() => return Ok(Vec::new()),
+                () = request.stop.cancelled() => return Ok(Vec::new()),
             }
         }
     }
@@ -418,7 +423,7 @@ impl Consume for Embedded {
     ) -> Result<Vec<Result<(), HandleError>>, QueueError> {
         self.consume(ConsumeOperation::Delete(handles))
             .await
-            .map(each)
+            .map(per_handle_results)
     }
 
     async fn hide(
@@ -430,7 +435,7 @@ impl Consume for Embedded {
         let handles = handles.map(|(handle, hidden)| (handle, millis(hidden)));
         self.consume(ConsumeOperation::Hide(handles.collect()))
             .await
-            .map(each)
+            .map(per_handle_results)
     }
 
     async fn purge(&self, queue: QueueId) -> Result<bool, QueueError> {
@@ -439,7 +444,7 @@ impl Consume for Embedded {
             return Ok(false);
         }
         let before = self.next_sequence().await?;
-        while let ConsumeResult::Removed(AT_ONCE) =
+        while let ConsumeResult::Removed(MAX_PER_TRANSACTION) =
             self.consume(ConsumeOperation::Purge(queue, before)).await?
         {}
         Ok(true)
@@ -469,7 +474,7 @@ impl Consume for Embedded {
 impl Embedded {
     /// Returns the sequence number of the next message, as of the last commit.
     pub(super) async fn next_sequence(&self) -> Result<u64, QueueError> {
-        let database = self.database().await.map_err(refused)?;
+        let database = self.database().await.map_err(to_queue_error)?;
         Ok(database.end().counters.next)
     }
 }

@@ -20,7 +20,7 @@ use super::index::StoredQueues;
 use super::lock::DirectoryLock;
 use super::migration;
 use super::recovery::{self, RecoveredDatabase};
-use super::reserve::lacks_room;
+use super::reserve::lacks_space;
 use super::sequence::SequenceFile;
 use super::storage::checkpoint::CHECKPOINT;
 use super::storage::error::FileError;
@@ -57,7 +57,7 @@ impl Format {
     }
 
     /// Returns the format of the database in `directory`, or `None` if it has never held one. Changes nothing.
-    pub fn of(directory: &Path) -> Result<Option<Self>, DatabaseOpenError> {
+    pub fn detect(directory: &Path) -> Result<Option<Self>, DatabaseOpenError> {
         let marker = directory.join(MARKER);
         let log = directory.join(LOG);
         let has_redb = has_contents(&Self::Redb.main_file(directory))?;
@@ -128,7 +128,7 @@ impl DataDirectory {
     /// Opens the database, after creating or migrating it if necessary. `window` is the deduplication window in
     /// milliseconds.
     pub(super) fn open(&self, window: u64) -> Result<OpenDatabase, DatabaseOpenError> {
-        let opened = match Format::of(&self.path)? {
+        let opened = match Format::detect(&self.path)? {
             Some(Format::Redb) => self.resume(self.migrate(window)?)?,
             Some(Format::Log) => self.reopen()?,
             None => {
@@ -189,7 +189,7 @@ impl DataDirectory {
             self.remove_copy()?;
             let _ = sync_directory(&to).and_then(|()| remove_file(&flag));
             match error {
-                DatabaseOpenError::Io { reason, .. } if lacks_room(&reason) => {
+                DatabaseOpenError::Io { reason, .. } if lacks_space(&reason) => {
                     Err(DatabaseOpenError::NoSpaceToMigrate(from))
                 }
                 error => Err(error),
@@ -242,7 +242,7 @@ impl DataDirectory {
 
 /// Returns whether the database in `directory` has a format that the next start migrates.
 pub fn needs_migration(directory: &Path) -> bool {
-    matches!(Format::of(directory), Ok(Some(Format::Redb)))
+    matches!(Format::detect(directory), Ok(Some(Format::Redb)))
 }
 
 /// Checks whether the database in `directory` could be opened, without changing anything, because a running gateway may
@@ -254,17 +254,17 @@ pub fn try_directory(directory: &Path) -> Result<(), DatabaseOpenError> {
         reason,
     };
     let writable = |path: &Path| {
-        let may = rustix::fs::Access::WRITE_OK | rustix::fs::Access::EXEC_OK;
-        rustix::fs::access(path, may).map_err(|error| unusable(path, error.into()))
+        let access = rustix::fs::Access::WRITE_OK | rustix::fs::Access::EXEC_OK;
+        rustix::fs::access(path, access).map_err(|error| unusable(path, error.into()))
     };
     // If the directory does not exist yet, check its nearest existing ancestor, in which it would be created.
-    let mut there = directory;
+    let mut existing = directory;
     let is_directory = loop {
-        match fs::metadata(there) {
+        match fs::metadata(existing) {
             Ok(found) => break found.is_dir(),
-            Err(error) if error.kind() == io::ErrorKind::NotFound => match there.parent() {
-                Some(above) if above.as_os_str().is_empty() => there = Path::new("."),
-                Some(above) => there = above,
+            Err(error) if error.kind() == io::ErrorKind::NotFound => match existing.parent() {
+                Some(above) if above.as_os_str().is_empty() => existing = Path::new("."),
+                Some(above) => existing = above,
                 None => return Err(unusable(directory, error)),
             },
             Err(error) => return Err(unusable(directory, error)),
@@ -273,8 +273,8 @@ pub fn try_directory(directory: &Path) -> Result<(), DatabaseOpenError> {
     if !is_directory {
         return Err(unusable(directory, io::ErrorKind::NotADirectory.into()));
     }
-    writable(there)?;
-    let Some(format) = Format::of(directory)? else {
+    writable(existing)?;
+    let Some(format) = Format::detect(directory)? else {
         return Ok(());
     };
     let path = format.main_file(directory);

@@ -49,7 +49,7 @@ pub struct RecordedParking {
 impl QueueIdentity {
     /// Returns `None` if `directory` has no database of the current format. A damaged file counts as missing.
     pub fn read(directory: &Path) -> Option<Self> {
-        if Format::of(directory).ok()? != Some(Format::Log) {
+        if Format::detect(directory).ok()? != Some(Format::Log) {
             return None;
         }
         Self::stored(directory).or_else(|| {

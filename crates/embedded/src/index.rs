@@ -17,7 +17,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use hookgate_backend::queue::consume::{
-    HandleError, MOST_HIDDEN, QueueId, QueuePolicy, QueueState, ReceiptHandle,
+    HandleError, MAX_VISIBILITY_TIMEOUT, QueueId, QueuePolicy, QueueState, ReceiptHandle,
 };
 use hookgate_backend::queue::{LimitsStatus, QueueDepth, TenantId};
 use hookgate_process::clock::millis;
@@ -73,7 +73,7 @@ pub(super) struct MessageIndex {
 /// The messages that a receive selected, with their sequence numbers.
 #[derive(Debug, Default)]
 pub(super) struct ReceiveSelection {
-    pub(super) given: Vec<(u64, MessageState)>,
+    pub(super) messages: Vec<(u64, MessageState)>,
     /// Messages that have reached the maximum receive count and must be moved to the dead-letter queue.
     pub(super) dead: Vec<(u64, MessageState)>,
 }
@@ -90,7 +90,7 @@ impl MessageIndex {
     }
 
     /// Indexes stored messages. `limited_from` is the argument of [`Self::begin_limits`], if the limits have taken effect.
-    pub(super) fn of(
+    pub(super) fn from_entries(
         policy: QueuePolicy,
         stored: StoredQueues,
         limited_from: Option<u64>,
@@ -99,8 +99,8 @@ impl MessageIndex {
         let [events, dead] = stored.entries;
         let mut index = Self {
             lines: [
-                QueueIndex::of(events, limited_from.unwrap_or(0)),
-                QueueIndex::of(dead, 0),
+                QueueIndex::from_entries(events, limited_from.unwrap_or(0)),
+                QueueIndex::from_entries(dead, 0),
             ],
             has_begun_limits: limited_from.is_some(),
             ..Self::new(policy)
@@ -150,8 +150,8 @@ impl MessageIndex {
 
     /// Returns whether a message has exceeded the queue's retention period. The period must also have passed on the wall
     /// clock, because consumers calculate the earliest deletion from `SentTimestamp`.
-    fn is_over(&self, queue: QueueId, state: &MessageState, now: u64) -> bool {
-        let kept = millis(self.policy.kept(queue));
+    fn is_expired(&self, queue: QueueId, state: &MessageState, now: u64) -> bool {
+        let kept = millis(self.policy.retention_for(queue));
         self.limits() == LimitsStatus::On
             && state.entry.retained_from.saturating_add(kept) <= self.retention.reading()
             && state.since().saturating_add(kept) <= now
@@ -179,7 +179,8 @@ impl MessageIndex {
         let line = self.line(queue);
         line.wake(now);
         let next = line.deadlines.first().map(|(until, _)| *until);
-        let is_repeated = attempt.is_some_and(|attempt| line.again(attempt, now).is_some());
+        let is_repeated =
+            attempt.is_some_and(|attempt| line.repeat_attempt(attempt, now).is_some());
         (is_repeated || !line.ready.is_empty(), next)
     }
 
@@ -202,23 +203,23 @@ impl MessageIndex {
         line.wake(now);
         // Hide the messages for at least 1 ms, because otherwise they would never count as in flight.
         let until = now.saturating_add(hide_ms.max(1));
-        if let Some(again) = attempt.and_then(|attempt| line.again(attempt, now)) {
-            let given = again.into_iter().filter_map(|sequence| {
+        if let Some(repeated) = attempt.and_then(|attempt| line.repeat_attempt(attempt, now)) {
+            let selected = repeated.into_iter().filter_map(|sequence| {
                 let entry = line.update(sequence, now, |entry| entry.hidden_until = until)?;
                 Some((sequence, entry))
             });
-            let given = given.collect();
+            let selected = selected.collect();
             return ReceiveSelection {
-                given,
+                messages: selected,
                 dead: Vec::new(),
             };
         }
         let share = capacity.map_or(max, |capacity| (capacity / line.group_count.max(1)).max(1));
         let mut picked = ReceiveSelection::default();
         let mut moved = 0;
-        while let room @ 1.. = max - picked.given.len()
+        while let available @ 1.. = max - picked.messages.len()
             && moved < MAX_MOVED
-            && let Some(free) = line.next_group(room.min(share))
+            && let Some(free) = line.next_group(available.min(share))
         {
             let is_dead = |sequence: &&u64| line.receive_state(**sequence).receives >= max_receives;
             if let Some(&sequence) = free.iter().find(is_dead)
@@ -229,7 +230,7 @@ impl MessageIndex {
                 continue;
             }
             for sequence in free {
-                let given = line.update(sequence, now, |entry| {
+                let selected = line.update(sequence, now, |entry| {
                     entry.receives += 1;
                     entry.received = now;
                     entry.nonce = fastrand::u64(..);
@@ -238,11 +239,13 @@ impl MessageIndex {
                         entry.first_received = now;
                     }
                 });
-                picked.given.extend(given.map(|entry| (sequence, entry)));
+                picked
+                    .messages
+                    .extend(selected.map(|entry| (sequence, entry)));
             }
         }
         if let Some(attempt) = attempt {
-            line.remember(attempt, &picked.given, now);
+            line.remember(attempt, &picked.messages, now);
         }
         picked
     }
@@ -255,7 +258,7 @@ impl MessageIndex {
     ) -> Result<Option<MessageState>, HandleError> {
         let line = self.line(handle.queue);
         line.wake(now);
-        line.held(handle)?;
+        line.state_for_handle(handle)?;
         Ok(line.remove(handle.sequence))
     }
 
@@ -268,9 +271,14 @@ impl MessageIndex {
     ) -> Result<MessageState, HandleError> {
         let line = self.line(handle.queue);
         line.wake(now);
-        let entry = line.held(handle)?.ok_or(HandleError::Expired)?;
+        let entry = line.state_for_handle(handle)?.ok_or(HandleError::Expired)?;
         let until = now.saturating_add(hide_ms);
-        if until > entry.receive.received.saturating_add(millis(MOST_HIDDEN)) {
+        if until
+            > entry
+                .receive
+                .received
+                .saturating_add(millis(MAX_VISIBILITY_TIMEOUT))
+        {
             return Err(HandleError::TooLong);
         }
         let hidden = line.update(handle.sequence, now, |entry| entry.hidden_until = until);
@@ -281,7 +289,7 @@ impl MessageIndex {
     pub(super) fn expire(&mut self, queue: QueueId, limit: usize, now: u64) -> Vec<u64> {
         self.line(queue).wake(now);
         let entries = self.lines[queue as usize].starting_at(0);
-        let expired = entries.take_while(|(_, entry)| self.is_over(queue, entry, now));
+        let expired = entries.take_while(|(_, entry)| self.is_expired(queue, entry, now));
         let expired = expired.filter(|(_, entry)| !entry.is_hidden());
         let expired: Vec<u64> = expired.map(|(sequence, _)| sequence).take(limit).collect();
         for sequence in &expired {
@@ -295,7 +303,7 @@ impl MessageIndex {
         QueueId::ALL.into_iter().any(|queue| {
             let first = self.lines[queue as usize].starting_at(0).next();
             first.is_some_and(|(_, state)| {
-                state.receive.hidden_until <= now && self.is_over(queue, &state, now)
+                state.receive.hidden_until <= now && self.is_expired(queue, &state, now)
             })
         })
     }
@@ -327,14 +335,14 @@ impl MessageIndex {
     /// Returns whether a queue may be purged now, which is allowed once per minute. If so, records the time of the
     /// purge.
     pub(super) fn may_purge(&mut self, queue: QueueId, now: u64) -> bool {
-        const REST: Duration = Duration::from_mins(1);
+        const PURGE_COOLDOWN: Duration = Duration::from_mins(1);
         let line = self.line(queue);
-        let rests = |at: u64| now.abs_diff(at) < millis(REST);
-        let may = !line.purged_at.is_some_and(rests);
-        if may {
+        let is_cooling_down = |at: u64| now.abs_diff(at) < millis(PURGE_COOLDOWN);
+        let is_allowed = !line.purged_at.is_some_and(is_cooling_down);
+        if is_allowed {
             line.purged_at = Some(now);
         }
-        may
+        is_allowed
     }
 
     /// Removes and returns up to `limit` messages that have a sequence number below `before` and are not in flight, so

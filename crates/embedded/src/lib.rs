@@ -60,7 +60,7 @@ use file::DataDirectory;
 use processing::InFlightClaims;
 use record::{RecordError, claim_key, decode_claim};
 use redrive::MoveTasks;
-use reserve::{DiskReserve, lacks_room};
+use reserve::{DiskReserve, lacks_space};
 use storage::database::Database;
 use writer::{Writer, WriterContext};
 
@@ -93,7 +93,7 @@ pub struct Embedded {
 
 /// An operation for the writer thread, and the channel for its result.
 struct WriteRequest {
-    ask: WriteOperation,
+    operation: WriteOperation,
     result: oneshot::Sender<Result<WriteResult, StoreError>>,
 }
 
@@ -111,7 +111,7 @@ enum WriteOperation {
     /// Performs an operation for a consumer.
     Consume(consume::ConsumeOperation),
     /// Saves the retention clock and frees disk space, if either is due.
-    Tidy,
+    Maintain,
 }
 
 impl WriteOperation {
@@ -127,7 +127,7 @@ impl WriteOperation {
             | Self::ContinueAfter(_)
             | Self::Open
             | Self::Consume(_)
-            | Self::Tidy => 0,
+            | Self::Maintain => 0,
         }
     }
 }
@@ -168,7 +168,7 @@ impl Embedded {
         let locked = DataDirectory::lock(directory)?;
         let window = millis(window);
         let needs_space = |error: &DatabaseOpenError| match error {
-            DatabaseOpenError::Io { reason, .. } => lacks_room(reason),
+            DatabaseOpenError::Io { reason, .. } => lacks_space(reason),
             other => matches!(other, DatabaseOpenError::NoSpaceToMigrate(_)),
         };
         let opened = match locked.open(window) {
@@ -208,17 +208,17 @@ impl Embedded {
 
     /// Asks the writer to save the retention clock and to free disk space if either is due, without waiting for it. Call
     /// this every few seconds.
-    pub fn tidy(&self) {
-        let ask = WriteOperation::Tidy;
+    pub fn request_maintenance(&self) {
+        let operation = WriteOperation::Maintain;
         let (result, _) = oneshot::channel();
         // If the channel is full, the writer is busy, and then does this by itself.
-        let _ = self.writer.try_send(WriteRequest { ask, result });
+        let _ = self.writer.try_send(WriteRequest { operation, result });
     }
 
     /// Makes the sequence numbers of new messages higher than `sequence`.
     pub async fn continue_after(&self, sequence: u64) -> Result<(), StoreError> {
         if self.database().await?.end().counters.next <= sequence {
-            self.ask(WriteOperation::ContinueAfter(sequence)).await?;
+            self.submit(WriteOperation::ContinueAfter(sequence)).await?;
         }
         Ok(())
     }
@@ -232,11 +232,14 @@ impl Embedded {
         )
     }
 
-    async fn ask(&self, ask: WriteOperation) -> Result<WriteResult, StoreError> {
-        let (result, answer) = oneshot::channel();
-        let request = WriteRequest { ask, result };
-        self.writer.send(request).await.map_err(|_| ended())?;
-        answer.await.map_err(|_| ended())?
+    async fn submit(&self, operation: WriteOperation) -> Result<WriteResult, StoreError> {
+        let (result, receiver) = oneshot::channel();
+        let request = WriteRequest { operation, result };
+        self.writer
+            .send(request)
+            .await
+            .map_err(|_| writer_stopped())?;
+        receiver.await.map_err(|_| writer_stopped())?
     }
 
     /// Returns the database handle. Waits for the writer if the database was closed after an error.
@@ -245,12 +248,12 @@ impl Embedded {
             if let Some(database) = self.database.load_full() {
                 return Ok(database);
             }
-            self.ask(WriteOperation::Open).await?;
+            self.submit(WriteOperation::Open).await?;
         }
     }
 }
 
-fn ended() -> StoreError {
+fn writer_stopped() -> StoreError {
     StoreError::Ambiguous("the database writer thread has stopped".into())
 }
 
@@ -286,19 +289,19 @@ impl Drop for Embedded {
 
 impl AtomicAccept for Embedded {
     async fn accept(&self, acceptance: AcceptRequest) -> Result<AcceptResult, StoreError> {
-        let ask = WriteOperation::Accept(Box::new(acceptance));
-        match self.ask(ask).await? {
+        let operation = WriteOperation::Accept(Box::new(acceptance));
+        match self.submit(operation).await? {
             WriteResult::Accepted(accepted) => Ok(accepted),
-            _ => Err(ended()),
+            _ => Err(writer_stopped()),
         }
     }
 
-    async fn forget(&self, key: &str, asked: &ReopenRequest) -> Result<bool, StoreError> {
-        ClaimStore::forget(self, key, asked).await
+    async fn forget(&self, key: &str, request: &ReopenRequest) -> Result<bool, StoreError> {
+        ClaimStore::forget(self, key, request).await
     }
 
-    async fn look(&self, key: &str) -> Result<Option<Claim>, StoreError> {
-        ClaimStore::look(self, key).await
+    async fn get_claim(&self, key: &str) -> Result<Option<Claim>, StoreError> {
+        ClaimStore::get_claim(self, key).await
     }
 
     fn queue_name(&self) -> &str {
@@ -331,33 +334,33 @@ impl ClaimStore for Embedded {
     }
 
     async fn settle(&self, settlement: &Settlement) -> Result<Replication, StoreError> {
-        let ask = WriteOperation::Settle(Box::new(settlement.clone()));
-        match self.ask(ask).await? {
-            WriteResult::Settled => Ok(Replication::Safely),
-            _ => Err(ended()),
+        let operation = WriteOperation::Settle(Box::new(settlement.clone()));
+        match self.submit(operation).await? {
+            WriteResult::Settled => Ok(Replication::Durable),
+            _ => Err(writer_stopped()),
         }
     }
 
-    async fn release(&self, key: &str, token: ClaimToken, how: Release) -> Result<(), StoreError> {
-        self.processing.release(key, token, how);
+    async fn release(&self, key: &str, token: ClaimToken, mode: Release) -> Result<(), StoreError> {
+        self.processing.release(key, token, mode);
         Ok(())
     }
 
-    async fn forget(&self, key: &str, asked: &ReopenRequest) -> Result<bool, StoreError> {
+    async fn forget(&self, key: &str, request: &ReopenRequest) -> Result<bool, StoreError> {
         match self
-            .ask(WriteOperation::Forget(key.to_owned(), asked.clone()))
+            .submit(WriteOperation::Forget(key.to_owned(), request.clone()))
             .await?
         {
             WriteResult::Forgotten(forgotten) => Ok(forgotten),
-            _ => Err(ended()),
+            _ => Err(writer_stopped()),
         }
     }
 
-    async fn look(&self, key: &str) -> Result<Option<Claim>, StoreError> {
+    async fn get_claim(&self, key: &str) -> Result<Option<Claim>, StoreError> {
         let database = self.database().await?;
         let now = self.clock.wall_ms();
         self.processing
-            .look(key, now, || read_claim(&database, key))
+            .get_claim(key, now, || read_claim(&database, key))
     }
 
     fn search(&self, event: &EventKey) -> Result<Option<Vec<String>>, StoreError> {
@@ -370,11 +373,11 @@ impl ClaimStore for Embedded {
 
 impl EventQueue for Embedded {
     async fn send(&self, message: &Message, lease: &Deadline) -> Result<SendResult, QueueError> {
-        let ask = WriteOperation::Send(message.clone(), lease.clone());
-        match self.ask(ask).await {
+        let operation = WriteOperation::Send(message.clone(), lease.clone());
+        match self.submit(operation).await {
             Ok(WriteResult::Sent(sent)) => Ok(sent),
             Ok(WriteResult::LeaseEnded) => Err(QueueError::LeaseEnded),
-            Ok(_) => Err(QueueError::Ambiguous(ended().to_string())),
+            Ok(_) => Err(QueueError::Ambiguous(writer_stopped().to_string())),
             Err(StoreError::Refused(reason)) => Err(QueueError::Refused(reason)),
             Err(StoreError::Busy(reason)) => Err(QueueError::Busy(reason)),
             Err(StoreError::Ambiguous(reason)) => Err(QueueError::Ambiguous(reason)),

@@ -14,7 +14,7 @@ use super::storage::error::FileError;
 
 /// Returns whether `directory` has no trace of a database.
 pub fn is_unused(directory: &Path) -> bool {
-    matches!(Format::of(directory), Ok(None))
+    matches!(Format::detect(directory), Ok(None))
 }
 
 /// Makes sure that `directory` has a database that can be opened. If files are missing, moves the others to a new

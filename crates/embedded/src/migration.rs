@@ -122,8 +122,8 @@ pub(super) fn save_records(log: &mut Log) -> Result<(), FileError> {
     let database = &log.database;
     database.checkpoint(pending)?;
     // Merging bounds the number of open files. At time 0, it discards nothing.
-    let room = DiskSpace::of(&database.layout.directory).free / 2;
-    let due = merge::choose(&database.records.files(), 0, room);
+    let available = DiskSpace::for_path(&database.layout.directory).free / 2;
+    let due = merge::choose(&database.records.files(), 0, available);
     due.map_or(Ok(()), |range| {
         database.merge(range, 0, &AtomicBool::new(false))
     })

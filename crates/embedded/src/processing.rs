@@ -74,7 +74,7 @@ impl InFlightClaims {
     }
 
     /// Like [`Self::find`], but reads the database under the table's lock, for callers that may race with a commit.
-    pub(super) fn look<E>(
+    pub(super) fn get_claim<E>(
         &self,
         key: &str,
         now: u64,
@@ -85,10 +85,10 @@ impl InFlightClaims {
     }
 
     /// Releases a claim if `token` still owns it.
-    pub(super) fn release(&self, key: &str, token: ClaimToken, how: Release) {
+    pub(super) fn release(&self, key: &str, token: ClaimToken, mode: Release) {
         let mut table = self.table();
         let claim = table.claims.get_mut(key);
-        match (how, claim.filter(|claim| rules::releases(claim, token))) {
+        match (mode, claim.filter(|claim| rules::releases(claim, token))) {
             (Release::Delete, Some(_)) => drop(table.claims.remove(key)),
             (Release::EndLease, Some(claim)) => claim.lease_until = 0,
             (_, None) => {}
@@ -110,9 +110,9 @@ impl ClaimTable {
             let may_be_known = |claim: &Claim| now < claim.first_at.saturating_add(window);
             self.claims.retain(|_, claim| !claim.is_expired(now));
             if self.claims.len() >= LAPSED_FROM {
-                let is_at_work = |claim: &Claim| claim.lease_left(now).is_some();
+                let is_in_flight = |claim: &Claim| claim.lease_left(now).is_some();
                 self.claims
-                    .retain(|_, claim| is_at_work(claim) || may_be_known(claim));
+                    .retain(|_, claim| is_in_flight(claim) || may_be_known(claim));
             }
             self.sweep_at = 2 * self.claims.len();
         }
@@ -121,11 +121,11 @@ impl ClaimTable {
 
 /// Returns the current claim of an event. An accepted record in the database takes precedence, followed by the
 /// in-memory claim, followed by a record that was reopened by `forget`, whose lease counts as expired.
-fn current(durable: Option<Claim>, at_work: Option<&Claim>, now: u64) -> Option<Claim> {
+fn current(durable: Option<Claim>, in_flight: Option<&Claim>, now: u64) -> Option<Claim> {
     let durable = durable.filter(|claim| !claim.is_expired(now));
     match durable {
         Some(claim) if claim.state == ClaimState::Accepted => Some(claim),
-        durable => at_work
+        durable => in_flight
             .filter(|claim| !claim.is_expired(now))
             .cloned()
             .or_else(|| {
@@ -166,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn lapsed_claims_that_the_queue_knows_no_copy_of_do_not_pile_up() {
+    fn expired_claims_that_the_queue_knows_no_copy_of_do_not_pile_up() {
         let processing = InFlightClaims::new(WINDOW);
         for n in 0..10 * LAPSED_FROM {
             // Simulate 100 abandoned claims per second, with a deduplication window of five minutes.

@@ -147,7 +147,7 @@ pub(super) struct MessageOwner<'a> {
 }
 
 impl<'a> MessageOwner<'a> {
-    pub(super) fn of(message: &'a Message) -> Self {
+    pub(super) fn from_message(message: &'a Message) -> Self {
         Self {
             tenant: TenantId::name_of(message),
             group: &message.group_id,
@@ -159,7 +159,7 @@ pub(super) fn append_message(log: &mut Log, header: MessageHeader, message: &Mes
     log.append_with(LogEntry::Message(header), |payload| {
         encode(
             &(
-                MessageOwner::of(message),
+                MessageOwner::from_message(message),
                 &message.deduplication_id,
                 &message.attributes,
             ),

@@ -11,21 +11,21 @@ use hookgate_backend::queue::consume::{Consume as _, MoveStatus, MoveTask, Queue
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{MissedTickBehavior, interval};
 
-use super::consume::{ConsumeOperation, ConsumeResult, told};
+use super::consume::{ConsumeOperation, ConsumeResult, consume_result};
 use super::{Embedded, WriteOperation, WriteRequest};
 
 /// The released log target, which filters and queries depend on. It differs from the module path.
 const LOG_TARGET: &str = "hookgate::embedded::moves";
 
 /// The maximum number of messages moved per second (SQS API reference, StartMessageMoveTask: 500).
-const MOST_PER_SECOND: u32 = 500;
+const MAX_PER_SECOND: u32 = 500;
 
 /// The interval between the steps of a move task.
 const STEP: Duration = Duration::from_millis(100);
 const STEPS_PER_SECOND: u32 = 10;
 
 /// The number of move tasks that are kept for listing (SQS API reference, ListMessageMoveTasks: 10).
-const REMEMBERED: usize = 10;
+const MAX_MOVE_HISTORY: usize = 10;
 
 /// The recent move tasks of this process, newest first.
 #[derive(Default)]
@@ -56,7 +56,7 @@ impl MoveTasks {
         }
         let handle = task.handle.clone();
         all.insert(0, task);
-        all.truncate(REMEMBERED);
+        all.truncate(MAX_MOVE_HISTORY);
         Some(handle)
     }
 
@@ -83,8 +83,8 @@ impl MoveTasks {
 
 impl Embedded {
     pub(super) fn begin_move(&self, per_second: Option<u32>) -> Option<String> {
-        let per_second = per_second.unwrap_or(MOST_PER_SECOND);
-        let per_second = per_second.clamp(1, MOST_PER_SECOND);
+        let per_second = per_second.unwrap_or(MAX_PER_SECOND);
+        let per_second = per_second.clamp(1, MAX_PER_SECOND);
         let handle = self.moves.begin(MoveTask {
             handle: uuid::Uuid::new_v4().to_string(),
             started_at: self.clock.wall_ms(),
@@ -151,11 +151,11 @@ impl RunningMove {
     /// closed.
     async fn step(&self, before: u64, limit: usize) -> Option<usize> {
         let writer = self.writer.upgrade()?;
-        let (result, answer) = oneshot::channel();
-        let ask = WriteOperation::Consume(ConsumeOperation::Revive(before, limit));
-        writer.send(WriteRequest { ask, result }).await.ok()?;
+        let (result, receiver) = oneshot::channel();
+        let operation = WriteOperation::Consume(ConsumeOperation::Redrive(before, limit));
+        writer.send(WriteRequest { operation, result }).await.ok()?;
         drop(writer);
-        match told(answer.await.ok()?) {
+        match consume_result(receiver.await.ok()?) {
             Ok(ConsumeResult::Removed(moved)) => Some(moved),
             Ok(_) => None,
             Err(error) => {

@@ -33,7 +33,7 @@ pub const NAMES: [&str; 6] = [LOG, MARKER, MARK, DATABASE, MIGRATING, IDENTITY];
 
 /// Checks a database as a start would, without locking or changing it. The pages of format 1 are not checked.
 pub fn verify(directory: &Path) -> Result<(), DatabaseOpenError> {
-    if Format::of(directory)? != Some(Format::Log) {
+    if Format::detect(directory)? != Some(Format::Log) {
         return Ok(());
     }
     // The mark is read first, because a running gateway advances it.

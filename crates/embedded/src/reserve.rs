@@ -34,7 +34,7 @@ pub(super) struct DiskReserve {
     file: File,
     size: u64,
     max_size: u64,
-    held: u64,
+    reserved_bytes: u64,
     is_full: bool,
     refused: Option<Deadline>,
 }
@@ -50,11 +50,11 @@ impl DiskReserve {
             file,
             size: SIZE.min(max_size),
             max_size,
-            held: 0,
+            reserved_bytes: 0,
             is_full: false,
             refused: None,
         };
-        reserve.take_back();
+        reserve.restore();
         Ok(reserve)
     }
 
@@ -70,10 +70,10 @@ impl DiskReserve {
 
     /// Returns the free space as `df` reports it, plus the space held by the reserve, in bytes. A file system that
     /// reports no size is treated as unlimited.
-    fn room(&self) -> u64 {
+    fn available_space(&self) -> u64 {
         let disk = fstatvfs(&self.file).ok().filter(|disk| disk.f_blocks > 0);
         let free = disk.map_or(u64::MAX, |disk| disk.f_bavail.saturating_mul(disk.f_frsize));
-        free.saturating_add(self.held)
+        free.saturating_add(self.reserved_bytes)
     }
 
     /// Returns whether the disk is too full to store `bytes` more bytes. If so, releases the reserve for the next
@@ -87,7 +87,7 @@ impl DiskReserve {
             self.size / 2
         };
         let is_full = self.refused.as_ref().is_some_and(Deadline::is_running)
-            || self.room() < self.size + margin + bytes;
+            || self.available_space() < self.size + margin + bytes;
         match (self.is_full, is_full) {
             (false, true) => tracing::error!(
                 target: LOG_TARGET,
@@ -101,33 +101,33 @@ impl DiskReserve {
         }
         self.is_full = is_full;
         if is_full && self.file.set_len(0).is_ok() {
-            self.held = 0;
+            self.reserved_bytes = 0;
         }
         is_full
     }
 
     /// Reclaims as much of the reserve as is still free. If the file system does not support preallocation, the space
     /// is merely left free.
-    pub(super) fn take_back(&mut self) {
-        if self.held < self.size {
+    pub(super) fn restore(&mut self) {
+        if self.reserved_bytes < self.size {
             let _ = fallocate(
                 &self.file,
                 FallocateFlags::empty(),
                 0,
-                self.size.min(self.room()),
+                self.size.min(self.available_space()),
             );
-            self.held = self.file.metadata().map_or(0, |file| file.len());
+            self.reserved_bytes = self.file.metadata().map_or(0, |file| file.len());
         }
     }
 
     /// Records that a write failed for lack of space.
-    pub(super) fn refused(&mut self, clock: &SharedClock) {
+    pub(super) fn record_write_failure(&mut self, clock: &SharedClock) {
         self.refused = Some(Deadline::start(clock, REFUSED));
     }
 }
 
 /// Returns whether an I/O error was caused by a full disk, a quota or a file size limit.
-pub(super) fn lacks_room(error: &io::Error) -> bool {
+pub(super) fn lacks_space(error: &io::Error) -> bool {
     use io::ErrorKind::{FileTooLarge, QuotaExceeded, StorageFull};
     matches!(error.kind(), StorageFull | QuotaExceeded | FileTooLarge)
 }

@@ -31,7 +31,7 @@ impl Embedded {
 /// Returns the files of a database that no process has open, relative to its `directory`. There are none if the
 /// directory has never held one.
 pub fn stored_files(directory: &Path) -> Result<Vec<PathBuf>, DatabaseOpenError> {
-    let mut files: Vec<PathBuf> = match Format::of(directory)? {
+    let mut files: Vec<PathBuf> = match Format::detect(directory)? {
         None => return Ok(Vec::new()),
         Some(Format::Redb) => vec![DATABASE.into()],
         Some(Format::Log) => {
@@ -53,7 +53,7 @@ pub fn stored_files(directory: &Path) -> Result<Vec<PathBuf>, DatabaseOpenError>
 /// migrated, so that the release which wrote it can restore it.
 pub fn complete_copy(directory: &Path) -> Result<Option<[u64; 3]>, DatabaseOpenError> {
     let locked = DataDirectory::lock(directory)?;
-    if Format::of(directory)? == Some(Format::Redb) {
+    if Format::detect(directory)? == Some(Format::Redb) {
         super::format1::open(directory)?;
         locked.write_marker(Format::Redb)?;
         return Ok(None);

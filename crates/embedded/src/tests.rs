@@ -59,14 +59,15 @@ pub(super) fn acceptance(key: &str, body: &str, now: u64) -> AcceptRequest {
 }
 
 pub(super) fn bodies(embedded: &Embedded) -> Vec<String> {
-    let held = embedded.list(0, usize::MAX).unwrap();
-    held.iter()
-        .map(|held| String::from_utf8(held.message.body.to_vec()).unwrap())
+    let stored = embedded.list(0, usize::MAX).unwrap();
+    stored
+        .iter()
+        .map(|stored| String::from_utf8(stored.message.body.to_vec()).unwrap())
         .collect()
 }
 
 #[tokio::test]
-async fn what_was_accepted_is_there_after_opening_again_and_in_order() {
+async fn accepted_messages_survive_reopening_in_order() {
     let directory = tempfile::tempdir().unwrap();
     let clock = ManualClock::at(NOON);
     let embedded = open(directory.path(), &clock).unwrap();
@@ -82,12 +83,12 @@ async fn what_was_accepted_is_there_after_opening_again_and_in_order() {
         bodies(&embedded),
         (0..10).map(|n| format!("b{n}")).collect::<Vec<_>>()
     );
-    let again = embedded
+    let repeated = embedded
         .accept(acceptance("k3", "other", NOON))
         .await
         .unwrap();
-    let AcceptResult::Duplicate(claim) = again else {
-        panic!("{again:?}")
+    let AcceptResult::Duplicate(claim) = repeated else {
+        panic!("{repeated:?}")
     };
     assert_eq!(claim.response.unwrap().body, "k3");
     let next = embedded
@@ -95,8 +96,8 @@ async fn what_was_accepted_is_there_after_opening_again_and_in_order() {
         .await
         .unwrap();
     assert_eq!(next, AcceptResult::New);
-    let held = embedded.list(10, 5).unwrap();
-    assert_eq!((held.len(), held[0].sequence), (1, 11));
+    let stored = embedded.list(10, 5).unwrap();
+    assert_eq!((stored.len(), stored[0].sequence), (1, 11));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
@@ -131,7 +132,7 @@ async fn an_expired_claim_counts_as_absent() {
         .accept(acceptance("other", "b", later))
         .await
         .unwrap();
-    assert_eq!(ClaimStore::look(&embedded, "old").await.unwrap(), None);
+    assert_eq!(ClaimStore::get_claim(&embedded, "old").await.unwrap(), None);
     assert_eq!(
         embedded
             .accept(acceptance("old", "b", later))
@@ -140,7 +141,7 @@ async fn an_expired_claim_counts_as_absent() {
         AcceptResult::New
     );
     assert!(
-        ClaimStore::look(&embedded, "other")
+        ClaimStore::get_claim(&embedded, "other")
             .await
             .unwrap()
             .is_some()
@@ -172,19 +173,19 @@ async fn an_open_record_is_closed_by_its_token_with_its_generation_once_inside_t
     assert_eq!(bodies(&embedded).len(), 2);
 
     // Simulate a lost claim, which can happen with other stores. The queue still remembers the deduplication id.
-    let mut again = closing.clone();
-    again.key = "k2".into();
-    again.closes = None;
-    embedded.accept(again.clone()).await.unwrap();
+    let mut repeated = closing.clone();
+    repeated.key = "k2".into();
+    repeated.closes = None;
+    embedded.accept(repeated.clone()).await.unwrap();
     assert_eq!(bodies(&embedded).len(), 2, "inside the window");
     clock.advance(WINDOW);
-    again.key = "k3".into();
-    embedded.accept(again).await.unwrap();
+    repeated.key = "k3".into();
+    embedded.accept(repeated).await.unwrap();
     assert_eq!(bodies(&embedded).len(), 3, "behind the window");
 }
 
 #[tokio::test]
-async fn a_second_opener_is_refused_while_the_first_lives() {
+async fn a_second_opener_is_rejected_while_the_first_lives() {
     let directory = tempfile::tempdir().unwrap();
     let clock = ManualClock::at(NOON);
     let first = open(directory.path(), &clock).unwrap();
@@ -242,8 +243,8 @@ async fn damage_to_any_acknowledged_commit_is_an_error_and_changes_no_file() {
     // Opening the database removes the zeros after the last commit.
     drop(open(directory.path(), &clock).unwrap());
     let whole = fs::read(&path).unwrap();
-    let places = (0..whole.len()).step_by(211).chain([whole.len() - 1]);
-    for (at, is_truncated) in places.flat_map(|at| [(at, false), (at, true)]) {
+    let offsets = (0..whole.len()).step_by(211).chain([whole.len() - 1]);
+    for (at, is_truncated) in offsets.flat_map(|at| [(at, false), (at, true)]) {
         let mut damaged = whole.clone();
         if is_truncated {
             damaged.truncate(at);
@@ -262,7 +263,7 @@ async fn damage_to_any_acknowledged_commit_is_an_error_and_changes_no_file() {
 }
 
 #[tokio::test]
-async fn a_directory_of_another_format_or_that_is_a_file_is_refused() {
+async fn a_directory_of_another_format_or_that_is_a_file_is_rejected() {
     let (directory, _) = filled().await;
     let clock = ManualClock::at(NOON);
     fs::write(directory.path().join("FORMAT"), "something else").unwrap();
@@ -277,7 +278,7 @@ async fn a_directory_of_another_format_or_that_is_a_file_is_refused() {
 }
 
 #[tokio::test]
-async fn after_a_failed_sync_nothing_is_acknowledged_and_a_retry_is_no_duplicate() {
+async fn after_a_failed_sync_nothing_is_acknowledged_and_a_retry_is_not_a_duplicate() {
     for error in [ErrorKind::StorageFull, ErrorKind::Other] {
         let directory = tempfile::tempdir().unwrap();
         let clock = ManualClock::at(NOON);
@@ -318,7 +319,7 @@ fn request(key: &str) -> ClaimRequest {
         queue: QUEUE_NAME.into(),
         content: ContentDigests {
             digest: "00".repeat(32),
-            of_version_1: None,
+            version_1: None,
         },
         any_content: false,
         ttl: Duration::from_millis(TTL_MS),
@@ -376,7 +377,7 @@ async fn a_claim_opens_a_database_again_that_an_error_closed() {
 }
 
 #[test]
-fn a_directory_is_tried_without_a_trace() {
+fn probing_a_directory_leaves_no_files() {
     let at = tempfile::tempdir().unwrap();
     let tried = |path: &Path| try_directory(path).map_err(|error| error.to_string());
     let fresh = at.path().join("a/b");

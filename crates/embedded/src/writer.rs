@@ -27,7 +27,7 @@ use super::error::DatabaseOpenError;
 use super::file::{DataDirectory, OpenDatabase};
 use super::processing::InFlightClaims;
 use super::record::RecordError;
-use super::reserve::{DiskReserve, lacks_room};
+use super::reserve::{DiskReserve, lacks_space};
 use super::sequence::SequenceFile;
 use super::storage::log::Log;
 use super::{SharedDatabase, WriteOperation, WriteRequest, WriteResult};
@@ -126,9 +126,9 @@ impl Writer {
             let mut bytes = 0;
             let mut cleans_up = self.cleaned_up_at.elapsed() >= CLEAN_UP_AFTER;
             while let Some(request) = next.take() {
-                bytes += request.ask.disk_space();
-                match request.ask {
-                    WriteOperation::Tidy => cleans_up = true,
+                bytes += request.operation.disk_space();
+                match request.operation {
+                    WriteOperation::Maintain => cleans_up = true,
                     _ => batch.push(request),
                 }
                 if batch.len() < BATCH && bytes < BATCH_BYTES {
@@ -171,7 +171,7 @@ impl Writer {
             self.close(&error.into(), is_full);
         }
         if let Some(reserve) = &mut self.context.reserve {
-            reserve.take_back();
+            reserve.restore();
         }
     }
 
@@ -195,7 +195,7 @@ impl Writer {
 
     fn serve(&mut self, batch: Vec<WriteRequest>, is_full: bool) {
         if let Err(reason) = self.ensure_open() {
-            return answer(
+            return send_results(
                 batch,
                 repeat_with(|| Err(StoreError::Refused(reason.clone()))),
             );
@@ -208,11 +208,11 @@ impl Writer {
                     WriteResult::DiskFull => Err(StoreError::Refused("the disk is full".into())),
                     done => Ok(done),
                 });
-                answer(batch, results);
+                send_results(batch, results);
             }
             Err(error) => {
                 self.close(&error, is_full);
-                answer(
+                send_results(
                     batch,
                     repeat_with(|| Err(StoreError::Ambiguous(error.to_string()))),
                 );
@@ -277,10 +277,10 @@ impl Writer {
             closed.needs_new_segment = error.reason.kind() == io::ErrorKind::FileTooLarge;
             if let Some(reserve) = reserve
                 .as_mut()
-                .filter(|_| lacks_room(&error.reason) && !is_full)
+                .filter(|_| lacks_space(&error.reason) && !is_full)
             {
                 // Reject new events for a while. That makes it safe to skip the cooldown, so that consumers do not wait.
-                reserve.refused(clock);
+                reserve.record_write_failure(clock);
                 closed.cooldown = None;
             }
         }
@@ -307,7 +307,9 @@ impl Writer {
             window: context.window,
             accepted: Vec::new(),
         };
-        let results = requests.iter().map(|request| batch.ask(&request.ask));
+        let results = requests
+            .iter()
+            .map(|request| batch.apply_operation(&request.operation));
         let results = results.collect::<Result<_, _>>()?;
         if !self.swept.as_ref().is_some_and(Deadline::is_running) && !batch.sweep() {
             self.swept = Some(Deadline::start(&context.clock, SWEEP_AFTER));
@@ -349,7 +351,7 @@ impl WriterContext {
 }
 
 /// Sends each request its result. If a caller has stopped waiting, its operation still took effect.
-fn answer(
+fn send_results(
     batch: Vec<WriteRequest>,
     results: impl IntoIterator<Item = Result<WriteResult, StoreError>>,
 ) {

@@ -37,7 +37,7 @@ const NOTIFY_AFTER: Duration = Duration::from_mins(1);
 const LEASE: u64 = 30_000;
 
 /// A recovery is not reported sooner than this after the failure, so that every worker has learned of a pause.
-const SETTLING: u64 = 2000;
+const MIN_RECOVERY_DELAY_MS: u64 = 2000;
 
 /// How long an incident is kept whose end may never be seen: that of a source, or of a destination that was removed.
 const DAY: u64 = 86_400_000;
@@ -121,10 +121,10 @@ impl<'a, D: Deliver, P: Parking> Notifier<'a, D, P> {
             self.advance_incidents(&routing).await?;
             self.report_parked_keys(&routing).await
         });
-        if let Some(Err(error)) = runtime.cut.run_until_cancelled(polled).await
+        if let Some(Err(error)) = runtime.grace_expired.run_until_cancelled(polled).await
             && let Some(line) = work.telemetry.parking_line("notifications")
         {
-            tracing::warn!(target: "hookgate_consumer::work", %error, left_out = line.left_out, "notifications wait until the parking store recovers");
+            tracing::warn!(target: "hookgate_consumer::work", %error, left_out = line.suppressed, "notifications wait until the parking store recovers");
         }
     }
 
@@ -212,8 +212,9 @@ impl<'a, D: Deliver, P: Parking> Notifier<'a, D, P> {
                 break;
             }
             let active = ReservedKey::incident_destination(&key).and_then(|name| routing.get(name));
-            let may_recover = active
-                .filter(|active| due + SETTLING < now && !active.destination.breaker.is_paused());
+            let may_recover = active.filter(|active| {
+                due + MIN_RECOVERY_DELAY_MS < now && !active.destination.breaker.is_paused()
+            });
             let delivered_at = may_recover.map_or(0, |active| active.health.delivered_at());
             let is_abandoned = active.is_none() && due + DAY < now;
             if self.open.get(&key) == Some(&due) && delivered_at <= due && !is_abandoned {

@@ -33,7 +33,7 @@ impl PendingReload {
     pub async fn wait(&self) -> bool {
         let mut polled = self.polled.subscribe();
         let finished = polled.wait_for(|polled| {
-            let now = FileStamp::of(&self.path);
+            let now = FileStamp::read(&self.path);
             let is_pending = now.is_some() && now != *polled;
             if is_pending {
                 self.requested.notify_one();
@@ -56,7 +56,7 @@ impl PendingReload {
                 () = after(interval, since) => {}
                 () = self.requested.notified(), if !is_settling => {}
             }
-            let stamp = FileStamp::of(&self.path);
+            let stamp = FileStamp::read(&self.path);
             if interval.is_some() {
                 return stamp;
             }

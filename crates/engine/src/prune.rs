@@ -21,10 +21,10 @@ use crate::work::Processor;
 /// The released log target.
 const LOG_TARGET: &str = "hookgate_consumer::prune";
 
-const EVERY: Duration = Duration::from_hours(1);
+const PRUNE_INTERVAL: Duration = Duration::from_hours(1);
 
 /// The delay after a failed round.
-const REST: Duration = Duration::from_mins(1);
+const RETRY_DELAY: Duration = Duration::from_mins(1);
 
 /// The destinations whose tables are pruned, and the queues and parking store that determine how long rows must be kept.
 pub(crate) struct Pruner<'a, B, D, P> {
@@ -35,11 +35,11 @@ pub(crate) struct Pruner<'a, B, D, P> {
 
 impl<B: Broker, D: Deliver, P: Parking> Pruner<'_, B, D, P> {
     pub async fn run(self) {
-        again_and_again(|| self.round()).await;
+        run_periodically(|| self.run_once()).await;
     }
 
     /// Prunes every table. Returns whether the whole round succeeded.
-    async fn round(&self) -> bool {
+    async fn run_once(&self) -> bool {
         let processed = self.processed();
         if processed.is_empty() {
             return true;
@@ -102,17 +102,22 @@ impl<B: Broker, D: Deliver, P: Parking> Pruner<'_, B, D, P> {
 }
 
 /// Runs `round` immediately and then every hour. If a round returns `false`, the next one runs after a minute.
-pub async fn again_and_again<F: Future<Output = bool>>(round: impl Fn() -> F) {
+pub async fn run_periodically<F: Future<Output = bool>>(round: impl Fn() -> F) {
     loop {
-        sleep(if round().await { EVERY } else { REST }).await;
+        sleep(if round().await {
+            PRUNE_INTERVAL
+        } else {
+            RETRY_DELAY
+        })
+        .await;
     }
 }
 
 /// Prunes the given tables. Returns whether pruning succeeded for all of them.
 pub async fn tables(tables: &[Processed], seen: &Horizon) -> bool {
-    let mut is_well = true;
+    let mut succeeded = true;
     for Processed { table, destination } in tables {
-        if let Some(reason) = table.objection(seen) {
+        if let Some(reason) = table.ttl_error(seen) {
             tracing::warn!(
                 target: LOG_TARGET,
                 destination,
@@ -126,12 +131,12 @@ pub async fn tables(tables: &[Processed], seen: &Horizon) -> bool {
                 tracing::info!(target: LOG_TARGET, destination, rows, "processed events were pruned");
             }
             Err(error) => {
-                is_well = false;
+                succeeded = false;
                 tracing::warn!(target: LOG_TARGET, destination, %error, "processed events are not pruned yet");
             }
         }
     }
-    is_well
+    succeeded
 }
 
 /// Returns the longest retention periods among the queues, and among their dead-letter queues.

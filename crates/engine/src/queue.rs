@@ -16,7 +16,7 @@ use std::time::Duration;
 
 use budget::{InFlightBudget, InFlightEvent};
 use futures_util::future::{BoxFuture, OptionFuture, join_all};
-use hookgate_delivery::broker::{Broker, Pulled, REST, Receipt};
+use hookgate_delivery::broker::{Broker, Pulled, RETRY_DELAY, Receipt};
 use hookgate_delivery::destination::Deliver;
 use hookgate_delivery::failpoint;
 use hookgate_delivery::parking::Parking;
@@ -40,7 +40,7 @@ const LOG_TARGET: &str = "hookgate_consumer::engine";
 
 /// The maximum number of concurrent pulls. Each pull that returns a full batch raises the current limit by one. Any
 /// other result resets the limit to one.
-const PULLS: usize = 8;
+const MAX_CONCURRENT_PULLS: usize = 8;
 
 /// The tasks that receive and process messages.
 #[derive(Default)]
@@ -60,9 +60,9 @@ pub struct Engine<B, D, P> {
     dead: Option<B>,
     work: Arc<Processor<D, P>>,
     limits: Limits,
-    room: Arc<InFlightBudget>,
+    budget: Arc<InFlightBudget>,
     /// Cancelled when the shutdown grace period expires, which also aborts attempts in progress.
-    cut: CancellationToken,
+    grace_expired: CancellationToken,
 }
 
 impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
@@ -87,11 +87,13 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
         Arc::new(Self {
             broker: Arc::new(broker),
             dead,
-            room: InFlightBudget::new(&limits, Arc::clone(&work.telemetry)),
-            cut: work
+            budget: InFlightBudget::new(&limits, Arc::clone(&work.telemetry)),
+            grace_expired: work
                 .backlog
                 .as_ref()
-                .map_or_else(CancellationToken::new, |runtime| runtime.cut.clone()),
+                .map_or_else(CancellationToken::new, |runtime| {
+                    runtime.grace_expired.clone()
+                }),
             work,
             limits,
         })
@@ -103,10 +105,10 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
         Arc::new(Self {
             broker: Arc::new(broker),
             dead,
-            room: InFlightBudget::new(&self.limits, Arc::clone(&self.work.telemetry)),
+            budget: InFlightBudget::new(&self.limits, Arc::clone(&self.work.telemetry)),
             work: Arc::clone(&self.work),
             limits: self.limits.clone(),
-            cut: self.cut.clone(),
+            grace_expired: self.grace_expired.clone(),
         })
     }
 
@@ -140,7 +142,7 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
     async fn run_and_drain(self: &Arc<Self>, others: &[Arc<Self>]) {
         let stop = &self.work.stop;
         let queues = join_all(std::iter::once(self).chain(others).map(Self::consume));
-        let retries = self.cut.run_until_cancelled(self.retries());
+        let retries = self.grace_expired.run_until_cancelled(self.retries());
         let backlog = self.work.backlog_worker();
         let monitor = async {
             if let Some(backlog) = &backlog {
@@ -168,14 +170,14 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
         tokio::select! {
             biased;
             () = &mut all => return,
-            () = too_late => self.cut.cancel(),
+            () = too_late => self.grace_expired.cancel(),
         }
         tracing::warn!(
             target: LOG_TARGET,
             "the shutdown grace period expired: unfinished messages will be redelivered"
         );
         // Releasing messages must not delay shutdown if the queue is unresponsive.
-        let _ = timeout(REST, all).await;
+        let _ = timeout(RETRY_DELAY, all).await;
     }
 
     /// Processes the messages of the queue and its dead-letter queue until the worker stops.
@@ -184,7 +186,7 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
             let mut keys = KeyTasks::default();
             self.work
                 .stop
-                .run_until_cancelled(self.pull_on(&mut keys))
+                .run_until_cancelled(self.pull_loop(&mut keys))
                 .await;
             if self.broker.interrupt_pulls() {
                 // A lease that starts after the stop only releases its messages.
@@ -195,12 +197,15 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
             keys.pulls.abort_all();
             while keys.tasks.join_next().await.is_some() {}
         };
-        tokio::join!(queue, self.cut.run_until_cancelled(self.dead_letters()));
+        tokio::join!(
+            queue,
+            self.grace_expired.run_until_cancelled(self.dead_letters())
+        );
     }
 
-    async fn pull_on(self: &Arc<Self>, keys: &mut KeyTasks) {
+    async fn pull_loop(self: &Arc<Self>, keys: &mut KeyTasks) {
         let mut allowed = 1;
-        let mut asked = 0;
+        let mut requested = 0;
         loop {
             tokio::select! {
                 biased;
@@ -211,12 +216,12 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
                 }
                 Some(ended) = keys.pulls.join_next() => {
                     let (max, (pulled, since)) = ended.expect("a pull does not panic");
-                    asked -= max;
-                    allowed = if pulled.len() == max { PULLS.min(allowed + 1) } else { 1 };
+                    requested -= max;
+                    allowed = if pulled.len() == max { MAX_CONCURRENT_PULLS.min(allowed + 1) } else { 1 };
                     self.admit(pulled, since, keys);
                 }
-                max = self.room.for_pull(asked), if keys.pulls.len() < allowed => {
-                    asked += max;
+                max = self.budget.for_pull(requested), if keys.pulls.len() < allowed => {
+                    requested += max;
                     let engine = Arc::clone(self);
                     keys.pulls.spawn(async move { (max, engine.pull(max).await) });
                 }
@@ -233,9 +238,9 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
         telemetry.pulled(pulled.is_ok());
         if let Err(error) = &pulled {
             if let Some(line) = telemetry.queue_outage.failed("pull") {
-                tracing::warn!(target: LOG_TARGET, %error, left_out = line.left_out, "no messages could be pulled");
+                tracing::warn!(target: LOG_TARGET, %error, left_out = line.suppressed, "no messages could be pulled");
             }
-            sleep(REST).await;
+            sleep(RETRY_DELAY).await;
         } else if let Some(failures) = telemetry.queue_outage.succeeded() {
             tracing::info!(target: LOG_TARGET, failures, "the queue works again");
         }
@@ -250,7 +255,7 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
         let mut by_key: BTreeMap<String, (Vec<InFlightEvent>, Vec<Receipt>)> = BTreeMap::new();
         for Pulled { event, receipt } in pulled {
             let (events, receipts) = by_key.entry(event.group().to_owned()).or_default();
-            events.push(self.room.hold(event));
+            events.push(self.budget.hold(event));
             receipts.push(receipt);
         }
         for (key, (events, receipts)) in by_key {
@@ -267,7 +272,10 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
             let before = keys.latest.insert(key.clone(), end.clone());
             keys.tasks.spawn(async move {
                 let _end = end.drop_guard();
-                engine.cut.run_until_cancelled(lease.confirm()).await;
+                engine
+                    .grace_expired
+                    .run_until_cancelled(lease.confirm())
+                    .await;
                 // Send heartbeats from a separate task, so that they continue if a handler blocks its thread.
                 let heartbeats = AbortOnDropHandle::new(tokio::spawn(Arc::clone(&lease).keep()));
                 if let Some(before) = before {
@@ -275,7 +283,7 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
                 }
                 Box::pin(engine.in_order(events, &lease)).await;
                 drop(heartbeats);
-                lease.give_back().await;
+                lease.release().await;
                 key
             });
         }
@@ -287,31 +295,33 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
             count: events.len(),
             waited: Duration::ZERO,
         };
-        for held in events {
+        for in_flight in events {
             let work = &self.work;
-            let event = &held.event;
+            let event = &in_flight.event;
             let started = Instant::now();
-            let effect = async move {
+            let processing = async move {
                 work.telemetry.history.event(event);
                 let delivery = Delivery { work, event, lease };
                 delivery.run(self.last_receive(event).await, pending).await
             };
-            let ended = if lease.lasts().await {
-                self.cut.run_until_cancelled(effect).await
+            let result = if lease.lasts().await {
+                self.grace_expired.run_until_cancelled(processing).await
             } else {
                 None
             };
             (pending.count, pending.waited) =
                 (pending.count - 1, pending.waited + started.elapsed());
-            if let Some(Ok(ended)) = ended {
+            if let Some(Ok(result)) = result {
                 work.telemetry.history.flush_event(event).await;
                 failpoint::here(failpoint::BEFORE_ACKNOWLEDGE);
-                let deletion = self.cut.run_until_cancelled(lease.acknowledge(event));
+                let deletion = self
+                    .grace_expired
+                    .run_until_cancelled(lease.acknowledge(event));
                 let is_deleted = deletion.await == Some(true);
                 failpoint::here(failpoint::AFTER_ACKNOWLEDGE);
                 // Record progress even after the grace period has expired. Otherwise an event whose message was not
                 // deleted would be delivered again.
-                record_acknowledgement(work, event, ended, is_deleted).await;
+                record_acknowledgement(work, event, result, is_deleted).await;
                 if is_deleted {
                     continue;
                 }
@@ -324,7 +334,7 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
                     tracing::warn!(
                         target: LOG_TARGET,
                         id = event.id(),
-                        left_out = line.left_out,
+                        left_out = line.suppressed,
                         "a message could not be deleted in time: it will be redelivered, and completed deliveries are \
                          remembered"
                     );

@@ -73,7 +73,7 @@ impl Items {
         }
     }
 
-    /// Names the item in a failure, if there are several. `ItemPosition::in_error` parses the result.
+    /// Names the item in a failure, if there are several. `ItemPosition::parse_from_error` parses the result.
     pub fn locate(&self, failed: FailedAttempt, index: usize) -> FailedAttempt {
         match self.len() {
             1 => failed,
@@ -127,14 +127,14 @@ impl Reshaper {
         item: &Received<'_>,
         cache: &InputCache,
     ) -> Result<Rendered, FailedAttempt> {
-        let own = InputCache::default();
+        let local_cache = InputCache::default();
         self.template
             .render(
                 item,
                 if matches!(items, Items::Original) {
                     cache
                 } else {
-                    &own
+                    &local_cache
                 },
             )
             .await

@@ -202,7 +202,7 @@ impl<D: Deliver> Routing<D> {
         Self {
             has_guard: destinations.values().any(|to| to.call.guards_sequence()),
             destinations: Arc::new(activate(destinations, declarations)),
-            history: RouteHistory::default().with(&routes, 0),
+            history: RouteHistory::default().with_version(&routes, 0),
             routes,
             file_tenants: Arc::default(),
             tenants: HashTrieMapSync::new_sync(),
@@ -221,7 +221,7 @@ impl<D: Deliver> Routing<D> {
 
     /// Returns whether a destination exists, has been removed while this worker was running, or would belong to a tenant of
     /// the management API, whose routes are refreshed before any entry is parked.
-    pub(crate) fn knows(&self, name: &str) -> bool {
+    pub(crate) fn is_known_destination(&self, name: &str) -> bool {
         self.get(name).is_some() || self.removed.contains(name) || self.owner(name).is_some()
     }
 
@@ -249,7 +249,9 @@ impl<D: Deliver> Routing<D> {
                     }
                 }
                 let before = self.tenant(name).unwrap_or(&tenant);
-                tenant.history = before.history.with(&tenant.routes, self.version + 1);
+                tenant.history = before
+                    .history
+                    .with_version(&tenant.routes, self.version + 1);
                 self.tenants.insert(name.to_owned(), tenant)
             }
             None => self.tenants.remove(name),
@@ -329,11 +331,11 @@ impl<D: Deliver> Routing<D> {
 
     /// Returns whether any route can match notifications.
     pub fn has_subscribers(&self) -> bool {
-        self.routes.names_notifications
+        self.routes.has_notification_routes
             || self
                 .tenants
                 .values()
-                .any(|tenant| tenant.routes.names_notifications)
+                .any(|tenant| tenant.routes.has_notification_routes)
     }
 
     pub(crate) fn has_several_destinations(&self) -> bool {
@@ -364,7 +366,7 @@ impl<D: Deliver> Routing<D> {
     /// unchanged. A destination that works is also kept if its successor's secrets cannot be used.
     pub(crate) fn inherit(&mut self, before: &Self) {
         (self.version, self.tenants) = (before.version + 1, before.tenants.clone());
-        self.history = before.history.with(&self.routes, self.version);
+        self.history = before.history.with_version(&self.routes, self.version);
         let known = before.removed.iter().chain(before.destinations.keys());
         self.removed = Arc::new(
             known

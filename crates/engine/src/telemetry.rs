@@ -172,33 +172,33 @@ impl Telemetry {
     /// Counts an event that reached `retry.max_age`, or that the queue would soon have deleted.
     #[doc(hidden)]
     pub fn expired(&self, destination: &str) {
-        let of = DestinationLabels::new(destination);
-        self.metrics.events_expired.get_or_create(&of).inc();
+        let labels = DestinationLabels::new(destination);
+        self.metrics.events_expired.get_or_create(&labels).inc();
     }
 
     /// Updates the gauges for a destination's circuit breaker.
     pub fn circuit(&self, destination: &str, breaker: &Breaker) {
-        let of = DestinationLabels::new(destination);
+        let labels = DestinationLabels::new(destination);
         self.metrics
             .circuit_open
-            .get_or_create(&of)
+            .get_or_create(&labels)
             .set(breaker.is_open().into());
         self.metrics
             .destination_paused
-            .get_or_create(&of)
+            .get_or_create(&labels)
             .set(breaker.is_paused().into());
         self.metrics
             .destination_rate_limited
-            .get_or_create(&of)
+            .get_or_create(&labels)
             .set(breaker.throttle.is_held().into());
     }
 
     /// Creates the gauges of a destination's backlog, which stand at zero while it is empty.
     #[doc(hidden)]
     pub fn include_backlog(&self, destination: &str) {
-        let of = DestinationLabels::new(destination);
-        drop(self.metrics.backlog_events.get_or_create(&of));
-        drop(self.metrics.backlog_oldest_seconds.get_or_create(&of));
+        let labels = DestinationLabels::new(destination);
+        drop(self.metrics.backlog_events.get_or_create(&labels));
+        drop(self.metrics.backlog_oldest_seconds.get_or_create(&labels));
     }
 
     /// Removes the series of a destination that no longer exists.
@@ -216,14 +216,14 @@ impl Telemetry {
                 cause,
             });
         }
-        let of = DestinationLabels::new(name);
-        self.metrics.events_expired.remove(&of);
-        self.metrics.circuit_open.remove(&of);
-        self.metrics.destination_paused.remove(&of);
-        self.metrics.destination_rate_limited.remove(&of);
-        self.remove_backlog(&of);
-        self.metrics.events_filtered.remove(&of);
-        self.metrics.refetch_circuit_open.remove(&of);
+        let labels = DestinationLabels::new(name);
+        self.metrics.events_expired.remove(&labels);
+        self.metrics.circuit_open.remove(&labels);
+        self.metrics.destination_paused.remove(&labels);
+        self.metrics.destination_rate_limited.remove(&labels);
+        self.remove_backlog(&labels);
+        self.metrics.events_filtered.remove(&labels);
+        self.metrics.refetch_circuit_open.remove(&labels);
         for step in ReshapeStep::NAMES {
             self.metrics.reshape_failures.remove(&StepLabels {
                 destination: destination(),
@@ -252,11 +252,11 @@ impl Telemetry {
     }
 
     /// Records whether a request to receive messages succeeded, which also determines readiness.
-    pub fn pulled(&self, is_well: bool) {
-        if !is_well {
+    pub fn pulled(&self, succeeded: bool) {
+        if !succeeded {
             self.metrics.pull_failures.inc();
         }
-        self.is_ready.store(is_well, Ordering::Relaxed);
+        self.is_ready.store(succeeded, Ordering::Relaxed);
     }
 
     /// Returns whether the last request to receive messages succeeded.
@@ -328,9 +328,9 @@ impl Telemetry {
             // Sanitize the name. Any role that can write to the outbox can choose it, and the encoder does not escape
             // label values.
             let destination = name.replace(|c: char| c.is_control() || c == '"' || c == '\\', "?");
-            let of = DestinationLabels { destination };
+            let labels = DestinationLabels { destination };
             for (family, value) in families.into_iter().zip([rows, parked, oldest]) {
-                family.get_or_create(&of).set(value);
+                family.get_or_create(&labels).set(value);
             }
         }
     }
@@ -369,17 +369,20 @@ impl Telemetry {
             }
         }
         for (name, size) in &snapshot.sizes {
-            let of = DestinationLabels::new(name);
+            let labels = DestinationLabels::new(name);
             let events = gauge_value(size.events);
             let age = gauge_value(size.age_seconds(now));
-            metrics.backlog_events.get_or_create(&of).set(events);
-            metrics.backlog_oldest_seconds.get_or_create(&of).set(age);
+            metrics.backlog_events.get_or_create(&labels).set(events);
+            metrics
+                .backlog_oldest_seconds
+                .get_or_create(&labels)
+                .set(age);
         }
     }
 
-    fn remove_backlog(&self, of: &DestinationLabels) {
-        self.metrics.backlog_events.remove(of);
-        self.metrics.backlog_oldest_seconds.remove(of);
+    fn remove_backlog(&self, labels: &DestinationLabels) {
+        self.metrics.backlog_events.remove(labels);
+        self.metrics.backlog_oldest_seconds.remove(labels);
     }
 
     /// Sets the number of running replay jobs.
@@ -423,10 +426,10 @@ impl Telemetry {
     #[doc(hidden)]
     pub fn refetch_circuit(&self, destination: &str, is_open: Option<bool>) {
         let gauges = &self.metrics.refetch_circuit_open;
-        let of = DestinationLabels::new(destination);
+        let labels = DestinationLabels::new(destination);
         match is_open {
-            Some(is_open) => _ = gauges.get_or_create(&of).set(is_open.into()),
-            None => _ = gauges.remove(&of),
+            Some(is_open) => _ = gauges.get_or_create(&labels).set(is_open.into()),
+            None => _ = gauges.remove(&labels),
         }
     }
 }

@@ -192,7 +192,7 @@ impl<D: Deliver, P: Parking> Processor<D, P> {
 
     /// Returns the copies of large bodies, if there is a payload store.
     pub fn kept_bodies(&self) -> Option<Arc<KeptBodies>> {
-        self.large.kept.clone()
+        self.large.kept_bodies.clone()
     }
 
     /// Applies `routing`. Calls must not overlap.

@@ -13,21 +13,21 @@ use hookgate_backends::postgres::Postgres;
 use hookgate_backends::redis::Redis;
 use hookgate_freshness::{LastWrites, Replicas, Settings, Token};
 
-const TURNS: usize = 5000;
+const ITERATIONS: usize = 5000;
 
 /// The measured durations for each kind of call, in µs.
 #[derive(Default)]
 struct Times(Vec<(&'static str, Vec<f64>)>);
 
 impl Times {
-    async fn take(
+    async fn measure(
         &mut self,
         kind: &'static str,
         work: impl Future<Output = anyhow::Result<()>>,
     ) -> anyhow::Result<()> {
-        let begun = Instant::now();
+        let started = Instant::now();
         work.await?;
-        let time = begun.elapsed().as_secs_f64() * 1e6;
+        let time = started.elapsed().as_secs_f64() * 1e6;
         match self.0.iter_mut().find(|(known, _)| *known == kind) {
             Some((_, times)) => times.push(time),
             None => self.0.push((kind, vec![time])),
@@ -70,7 +70,7 @@ async fn main() -> anyhow::Result<()> {
     let primary = Postgres::start("", &[])?;
     let redis = Redis::start(&[])?;
     let users = "CREATE TABLE users (id int PRIMARY KEY, version int); INSERT INTO users SELECT generate_series(0, 999), 0";
-    primary.connect("postgres").await?.ask(users).await;
+    primary.connect("postgres").await?.query(users).await;
     let standby = primary.standby()?;
     let replica = pool(&standby)?;
     let replicas = Replicas::start(
@@ -103,33 +103,33 @@ async fn main() -> anyhow::Result<()> {
     };
     let in_redis = async || last_writes.recall("ann").await.unwrap_or(Token::UNKNOWN);
 
-    for _ in 0..TURNS {
+    for _ in 0..ITERATIONS {
         times
-            .take("a plain read", async {
+            .measure("a plain read", async {
                 run(&replica, read).await.map(drop)
             })
             .await?;
         times
-            .take("a read with a cookie's token", async {
+            .measure("a read with a cookie's token", async {
                 run(choose(in_cookie()).await?, read).await.map(drop)
             })
             .await?;
         times
-            .take("of that, the choice of a server", async {
+            .measure("of that, the choice of a server", async {
                 choose(in_cookie()).await.map(drop)
             })
             .await?;
     }
-    for _ in 0..TURNS {
+    for _ in 0..ITERATIONS {
         times
-            .take("a read with a token from Redis", async {
+            .measure("a read with a token from Redis", async {
                 run(choose(in_redis().await).await?, read).await.map(drop)
             })
             .await?;
     }
-    for _ in 0..TURNS {
+    for _ in 0..ITERATIONS {
         times
-            .take("a plain write", async {
+            .measure("a plain write", async {
                 run(replicas.primary(), write).await.map(drop)
             })
             .await?;
@@ -139,7 +139,7 @@ async fn main() -> anyhow::Result<()> {
                 .await
                 .map(drop)?)
         };
-        times.take("a write and its token", with_token).await?;
+        times.measure("a write and its token", with_token).await?;
     }
     times.print();
     Ok(())

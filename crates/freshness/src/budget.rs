@@ -65,13 +65,13 @@ impl Budget {
         let earned = (reads - bucket.reads) as f64 * self.share
             + now.duration_since(bucket.at).as_secs_f64() * self.rate;
         let credit = (bucket.credit + earned).min(BURST);
-        let is_taken = credit >= reserve + 1.0;
+        let is_allowed = credit >= reserve + 1.0;
         *bucket = Bucket {
-            credit: credit - f64::from(is_taken),
+            credit: credit - f64::from(is_allowed),
             reads,
             at: now.max(bucket.at),
         };
-        is_taken
+        is_allowed
     }
 }
 
@@ -82,20 +82,20 @@ mod tests {
     use super::*;
 
     /// Attempts `reads` reads and returns how many of them the budget allowed.
-    fn taken(budget: &Budget, reads: usize, take: impl Fn(&Budget) -> bool) -> usize {
-        let taken = (0..reads).filter(|_| {
-            let is_taken = take(budget);
+    fn count_allowed(budget: &Budget, reads: usize, take: impl Fn(&Budget) -> bool) -> usize {
+        let allowed = (0..reads).filter(|_| {
+            let is_allowed = take(budget);
             budget.count();
-            is_taken
+            is_allowed
         });
-        taken.count()
+        allowed.count()
     }
 
     #[test]
-    fn the_primary_takes_the_burst_its_share_and_its_rate_and_saves_no_more() {
+    fn the_primary_budget_allows_its_burst_share_and_rate_and_is_capped() {
         let now = Instant::now();
         let budget = Budget::new(0.25, 30, now);
-        assert_eq!(taken(&budget, 10_001, |b| b.take(now)), 100 + 2500);
+        assert_eq!(count_allowed(&budget, 10_001, |b| b.take(now)), 100 + 2500);
         let later = now + Duration::from_secs(2);
         assert_eq!((0..500).filter(|_| budget.take(later)).count(), 60);
         let next_day = now + Duration::from_hours(24);
@@ -103,19 +103,19 @@ mod tests {
     }
 
     #[test]
-    fn a_share_of_one_refuses_nobody() {
+    fn a_share_of_one_rejects_no_read() {
         let now = Instant::now();
         assert_eq!(
-            taken(&Budget::new(1.0, 0, now), 10_000, |b| b.take(now)),
+            count_allowed(&Budget::new(1.0, 0, now), 10_000, |b| b.take(now)),
             10_000
         );
     }
 
     #[test]
-    fn doubtful_tokens_leave_half_of_the_burst() {
+    fn unverifiable_tokens_use_at_most_half_of_the_burst() {
         let now = Instant::now();
         let budget = Budget::new(0.0, 0, now);
-        assert_eq!(taken(&budget, 1000, |b| b.take_spare(now)), 50);
-        assert_eq!(taken(&budget, 1000, |b| b.take(now)), 50);
+        assert_eq!(count_allowed(&budget, 1000, |b| b.take_spare(now)), 50);
+        assert_eq!(count_allowed(&budget, 1000, |b| b.take(now)), 50);
     }
 }

@@ -81,20 +81,20 @@ pub struct Status {
     pub lag: Duration,
 }
 
-/// The result of one poll. It describes the server at some moment between `asked` and `answered`.
+/// The result of one poll. It describes the server at some moment between `polled_at` and `answered`.
 #[derive(Debug)]
 pub(crate) struct PollResult<T> {
     pub found: Result<T, Trouble>,
-    pub asked: Instant,
+    pub polled_at: Instant,
     pub answered: Instant,
 }
 
 /// A snapshot of everything that is needed to route a read. A new snapshot replaces it after each poll.
 #[derive(Debug)]
 pub(crate) struct ClusterView {
-    /// The primary's last known position, measured at time `asked` or later.
+    /// The primary's last known position, measured at time `polled_at` or later.
     pub written: Position,
-    pub asked: Instant,
+    pub polled_at: Instant,
     /// The index and replay position of each replica that may serve reads.
     pub pool: Vec<(usize, Position)>,
     pub primary: Status,
@@ -105,8 +105,8 @@ pub(crate) struct ClusterView {
 pub(crate) struct Cluster {
     max_lag: Duration,
     written: PrimaryPosition,
-    asked: Instant,
-    trouble: Option<Trouble>,
+    polled_at: Instant,
+    problem: Option<Trouble>,
     replicas: Vec<Replica>,
 }
 
@@ -114,7 +114,7 @@ pub(crate) struct Cluster {
 struct Replica {
     name: Arc<str>,
     replayed: Result<Position, Trouble>,
-    asked: Instant,
+    polled_at: Instant,
     lag: Lag,
     /// The last time at which the replica's lag exceeded `max_lag`.
     lagged: Option<Instant>,
@@ -130,11 +130,11 @@ impl Cluster {
     ) -> Self {
         let replicas = names.iter().map(|name| {
             let mut lag = Lag::default();
-            lag.written(written.sent, now);
+            lag.record_write(written.sent, now);
             Replica {
                 name: Arc::clone(name),
                 replayed: Err(Trouble::CatchingUp),
-                asked: now,
+                polled_at: now,
                 lag,
                 lagged: None,
             }
@@ -142,34 +142,36 @@ impl Cluster {
         Self {
             max_lag,
             written,
-            asked: now,
-            trouble: None,
+            polled_at: now,
+            problem: None,
             replicas: replicas.collect(),
         }
     }
 
-    pub fn primary_answered(&mut self, answer: PollResult<PrimaryPosition>) {
+    pub fn primary_answered(&mut self, result: PollResult<PrimaryPosition>) {
         let before = history(self.written.position);
-        match answer.found {
-            Ok(written) => (self.written, self.asked, self.trouble) = (written, answer.asked, None),
-            Err(trouble) => self.trouble = Some(trouble),
+        match result.found {
+            Ok(written) => {
+                (self.written, self.polled_at, self.problem) = (written, result.polled_at, None);
+            }
+            Err(problem) => self.problem = Some(problem),
         }
         for replica in &mut self.replicas {
             if history(self.written.position) != before {
                 replica.lag = Lag::default();
             }
-            replica.lag.written(self.written.sent, answer.answered);
+            replica.lag.record_write(self.written.sent, result.answered);
         }
     }
 
-    pub fn replica_answered(&mut self, number: usize, answer: PollResult<Position>) {
+    pub fn replica_answered(&mut self, number: usize, result: PollResult<Position>) {
         let replica = &mut self.replicas[number];
-        (replica.replayed, replica.asked) = (answer.found, answer.asked);
+        (replica.replayed, replica.polled_at) = (result.found, result.polled_at);
         match replica.replayed {
             Ok(position) if history(position) == history(self.written.position) => {
                 replica.lag.replayed(position.lsn);
-                if replica.lag.at(answer.asked) > self.max_lag {
-                    replica.lagged = Some(answer.asked);
+                if replica.lag.at(result.polled_at) > self.max_lag {
+                    replica.lagged = Some(result.polled_at);
                 }
             }
             // The server that responds next may have been restored from an old backup, so it must catch up again.
@@ -186,16 +188,16 @@ impl Cluster {
             replicas.push(Status {
                 name: Arc::clone(&replica.name),
                 trouble: admitted.err(),
-                lag: replica.lag.at(replica.asked),
+                lag: replica.lag.at(replica.polled_at),
             });
         }
         ClusterView {
             written: self.written.position,
-            asked: self.asked,
+            polled_at: self.polled_at,
             pool,
             primary: Status {
                 name: PRIMARY.into(),
-                trouble: self.trouble.clone(),
+                trouble: self.problem.clone(),
                 lag: Duration::ZERO,
             },
             replicas,
@@ -215,7 +217,7 @@ impl Cluster {
             })
         } else if replica
             .lagged
-            .is_some_and(|at| replica.asked < at + PROBATION)
+            .is_some_and(|at| replica.polled_at < at + PROBATION)
         {
             Err(Trouble::Lagging(self.max_lag))
         } else if !replica.lag.is_known {

@@ -21,7 +21,7 @@ pub(crate) struct Lag {
 
 impl Lag {
     /// Records that the primary had written up to `lsn` at time `at`.
-    pub fn written(&mut self, lsn: u64, at: Instant) {
+    pub fn record_write(&mut self, lsn: u64, at: Instant) {
         let is_full = self.marks.len() == MARKS;
         match self.marks.back_mut() {
             Some((last, _)) if *last >= lsn => {}
@@ -50,12 +50,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_day_of_being_stuck_is_told_whole_in_bounded_memory() {
+    fn a_full_day_of_lag_is_reported_in_bounded_memory() {
         let mut lag = Lag::default();
-        let begun = Instant::now();
-        let at = |second| begun + Duration::from_secs(second);
+        let started = Instant::now();
+        let at = |second| started + Duration::from_secs(second);
         for second in 0..86_400 {
-            lag.written(second * 10, at(second));
+            lag.record_write(second * 10, at(second));
         }
         assert_eq!((lag.marks.len(), lag.is_known), (MARKS, false));
         lag.replayed(15);

@@ -61,7 +61,7 @@ impl<C: ConnectionLike + Clone> LastWrites<C> {
         static SCRIPT: LazyLock<Script> = LazyLock::new(|| Script::new(KEEP_LATEST));
         let mut call = SCRIPT.key(self.key(user));
         call.arg(token.to_string()).arg(Token::LIFETIME.as_secs());
-        self.within(call.invoke_async(&mut self.connection.clone()))
+        self.with_timeout(call.invoke_async(&mut self.connection.clone()))
             .await
     }
 
@@ -73,13 +73,13 @@ impl<C: ConnectionLike + Clone> LastWrites<C> {
         let get = redis::Cmd::get(self.key(user));
         let mut connection = self.connection.clone();
         match self
-            .within(get.query_async::<Option<Vec<u8>>>(&mut connection))
+            .with_timeout(get.query_async::<Option<Vec<u8>>>(&mut connection))
             .await
         {
             Ok(text) => text.map(Token::parse),
             Err(error) => {
                 tracing::debug!(%error, "cannot recall a user's last write");
-                Some(Token::unrecalled())
+                Some(Token::lookup_failed())
             }
         }
     }
@@ -88,7 +88,7 @@ impl<C: ConnectionLike + Clone> LastWrites<C> {
         [&self.prefix, user].concat()
     }
 
-    async fn within<T>(&self, call: impl Future<Output = RedisResult<T>>) -> RedisResult<T> {
+    async fn with_timeout<T>(&self, call: impl Future<Output = RedisResult<T>>) -> RedisResult<T> {
         timeout(self.timeout, call).await.unwrap_or_else(|_| {
             let silent = format!("Redis did not respond within {:?}", self.timeout);
             Err(io::Error::new(io::ErrorKind::TimedOut, silent).into())

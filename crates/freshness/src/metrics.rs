@@ -15,16 +15,16 @@ use prometheus_client::metrics::gauge::ConstGauge;
 use crate::poll::SharedStatus;
 use crate::token::Doubt;
 
-/// The routing outcome of a read. The variants must be in the same order as their labels in [`WAYS`].
+/// The routing outcome of a read. The variants must be in the same order as their labels in [`READ_PATHS`].
 #[derive(Clone, Copy)]
 pub(crate) enum ReadPath {
     Replica,
     ReplicaAfterWait,
     Primary,
-    ComeAgain,
+    RetryLater,
 }
 
-const WAYS: [&str; 4] = ["replica", "replica-after-wait", "primary", "come-again"];
+const READ_PATHS: [&str; 4] = ["replica", "replica-after-wait", "primary", "come-again"];
 
 /// The metric labels for [`Doubt`], in the order of its variants.
 const DOUBTS: [&str; 5] = [
@@ -44,7 +44,7 @@ pub(crate) fn is_label(name: &str) -> bool {
 #[derive(Debug, Clone)]
 pub(crate) struct Metrics {
     board: Arc<SharedStatus>,
-    reads: [Counter; WAYS.len()],
+    reads: [Counter; READ_PATHS.len()],
     doubts: [Counter; DOUBTS.len()],
 }
 
@@ -57,8 +57,8 @@ impl Metrics {
         }
     }
 
-    pub fn read(&self, way: ReadPath, doubt: Option<Doubt>) {
-        self.reads[way as usize].inc();
+    pub fn read(&self, read_path: ReadPath, doubt: Option<Doubt>) {
+        self.reads[read_path as usize].inc();
         if let Some(doubt) = doubt {
             self.doubts[doubt as usize].inc();
         }
@@ -74,8 +74,8 @@ impl Collector for Metrics {
         let help = "Reads, by where they were sent.";
         let mut family =
             encoder.encode_descriptor("hookgate_freshness_reads", help, None, counter)?;
-        for (way, count) in WAYS.into_iter().zip(&self.reads) {
-            count.encode(family.encode_family(&[("to", way)])?)?;
+        for (read_path, count) in READ_PATHS.into_iter().zip(&self.reads) {
+            count.encode(family.encode_family(&[("to", read_path)])?)?;
         }
         let help =
             "Reads whose token could not be used to determine which replicas have the write.";

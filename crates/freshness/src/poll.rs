@@ -71,21 +71,21 @@ impl SharedStatus {
         drop(cluster);
         self.changed.notify_waiters();
 
-        let was = before.written;
-        let is = after.written;
-        if (was.cluster, was.timeline) != (is.cluster, is.timeline) {
-            let cluster = is.cluster;
-            let timeline = is.timeline;
+        let previous = before.written;
+        let current = after.written;
+        if (previous.cluster, previous.timeline) != (current.cluster, current.timeline) {
+            let cluster = current.cluster;
+            let timeline = current.timeline;
             tracing::warn!(cluster, timeline, "another server is the primary now");
         }
-        tell(&before.primary, &after.primary);
+        log_status_change(&before.primary, &after.primary);
         for (before, after) in before.replicas.iter().zip(&after.replicas) {
-            tell(before, after);
+            log_status_change(before, after);
         }
     }
 }
 
-fn tell(before: &Status, after: &Status) {
+fn log_status_change(before: &Status, after: &Status) {
     let kind = |status: &Status| status.trouble.as_ref().map(discriminant);
     let server = &*after.name;
     match &after.trouble {
@@ -101,7 +101,7 @@ pub(crate) struct Poller<P: Pool> {
     interval: Duration,
     timeout: Duration,
     /// The connection of the last successful poll, and the time at which to replace it.
-    kept: Option<(P::Connection, Instant)>,
+    cached_connection: Option<(P::Connection, Instant)>,
     next: Instant,
 }
 
@@ -111,88 +111,91 @@ impl<P: Pool> Poller<P> {
             pool: Arc::clone(pool),
             interval: settings.poll_interval,
             timeout: settings.poll_timeout,
-            kept: None,
+            cached_connection: None,
             next: Instant::now(),
         }
     }
 
     pub async fn follow_primary(mut self, board: Arc<SharedStatus>) {
         loop {
-            let answer = self.primary().await;
-            board.publish(|cluster| cluster.primary_answered(answer));
+            let result = self.primary().await;
+            board.publish(|cluster| cluster.primary_answered(result));
         }
     }
 
     pub async fn follow_replica(mut self, board: Arc<SharedStatus>, number: usize) {
         loop {
-            let answer = self.replica().await;
-            board.publish(|cluster| cluster.replica_answered(number, answer));
+            let result = self.replica().await;
+            board.publish(|cluster| cluster.replica_answered(number, result));
         }
     }
 
     pub async fn primary(&mut self) -> PollResult<PrimaryPosition> {
-        let ask = |mut connection| async move {
-            Ok((position::written::<P>(&mut connection).await?, connection))
+        let query = |mut connection| async move {
+            Ok((
+                position::primary_position::<P>(&mut connection).await?,
+                connection,
+            ))
         };
-        self.poll(ask, Trouble::NotPrimary).await
+        self.poll(query, Trouble::NotPrimary).await
     }
 
     async fn replica(&mut self) -> PollResult<Position> {
-        let ask = |mut connection| async move {
+        let query = |mut connection| async move {
             Ok((position::replayed::<P>(&mut connection).await?, connection))
         };
-        self.poll(ask, Trouble::NotReplica).await
+        self.poll(query, Trouble::NotReplica).await
     }
 
     /// Waits until the next poll is due and runs it. The connection is reused only if the server has the expected role,
     /// because after a failover a new connection may reach a different server.
     async fn poll<T, F>(
         &mut self,
-        ask: impl FnOnce(P::Connection) -> F,
+        query: impl FnOnce(P::Connection) -> F,
         wrong_role: Trouble,
     ) -> PollResult<T>
     where
         F: Future<Output = Result<(Option<T>, P::Connection), DriverError>>,
     {
         sleep_until(self.next).await;
-        let asked = Instant::now();
-        let was_connected = self.kept.is_some();
+        let started = Instant::now();
+        let was_connected = self.cached_connection.is_some();
         let found = async {
             let (connection, until) = self.connection().await?;
-            let (found, connection) = within(self.timeout, ask(connection)).await?;
+            let (found, connection) = with_timeout(self.timeout, query(connection)).await?;
             let found = found.ok_or(wrong_role)?;
-            self.kept = Some((connection, until));
+            self.cached_connection = Some((connection, until));
             Ok(found)
         };
         let found = found.await;
         self.next = if found.is_ok() || was_connected {
-            asked + self.interval
+            started + self.interval
         } else {
-            asked + RETRY
+            started + RETRY
         };
         PollResult {
             found,
-            asked,
+            polled_at: started,
             answered: Instant::now(),
         }
     }
 
     async fn connection(&mut self) -> Result<(P::Connection, Instant), Trouble> {
         let now = Instant::now();
-        let connection = match self.kept.take() {
+        let connection = match self.cached_connection.take() {
             Some((kept, until)) if now < until => return Ok((kept, until)),
             // If no new connection can be opened, keep the old one. A server at its connection limit can still serve
             // reads on existing connections.
-            Some((kept, _)) => within(self.timeout, self.pool.connect())
+            Some((kept, _)) => with_timeout(self.timeout, self.pool.connect())
                 .await
                 .unwrap_or(kept),
-            None => within(CONNECT, self.pool.connect()).await?,
+            None => with_timeout(CONNECT, self.pool.connect()).await?,
         };
         Ok((connection, now + LIFETIME))
     }
 }
 
-async fn within<T>(
+async fn with_timeout<T>(
     limit: Duration,
     work: impl Future<Output = Result<T, DriverError>>,
 ) -> Result<T, Trouble> {

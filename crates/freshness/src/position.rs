@@ -65,7 +65,7 @@ pub(crate) struct PrimaryPosition {
 }
 
 /// Queries how far the primary has written. Returns `None` if the server is a replica.
-pub(crate) async fn written<P: Pool>(
+pub(crate) async fn primary_position<P: Pool>(
     connection: &mut P::Connection,
 ) -> Result<Option<PrimaryPosition>, DriverError> {
     read_written(&P::ask(connection, PRIMARY).await?)
@@ -80,8 +80,8 @@ pub(crate) async fn replayed<P: Pool>(
     position.transpose()
 }
 
-fn read_written(answer: &str) -> Result<Option<PrimaryPosition>, DriverError> {
-    let Some([cluster, timeline, inserted, flushed, page, uncommitted]) = numbers(answer)? else {
+fn read_written(response: &str) -> Result<Option<PrimaryPosition>, DriverError> {
+    let Some([cluster, timeline, inserted, flushed, page, uncommitted]) = numbers(response)? else {
         return Ok(None);
     };
     let mut position = Position::new(cluster, timeline, inserted)?;
@@ -105,13 +105,13 @@ fn read_written(answer: &str) -> Result<Option<PrimaryPosition>, DriverError> {
     }))
 }
 
-fn numbers<const N: usize>(answer: &str) -> Result<Option<[i128; N]>, DriverError> {
-    if answer.is_empty() {
+fn numbers<const N: usize>(response: &str) -> Result<Option<[i128; N]>, DriverError> {
+    if response.is_empty() {
         return Ok(None);
     }
-    let numbers: Option<Vec<_>> = answer.split(' ').map(|word| word.parse().ok()).collect();
+    let numbers: Option<Vec<_>> = response.split(' ').map(|word| word.parse().ok()).collect();
     let numbers = numbers.and_then(|numbers| numbers.try_into().ok());
-    let unknown = || format!("the server returned {answer:?} instead of {N} numbers").into();
+    let unknown = || format!("the server returned {response:?} instead of {N} numbers").into();
     numbers.map(Some).ok_or_else(unknown)
 }
 
@@ -120,10 +120,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_page_header_and_a_cut_record_are_nothing_that_a_replica_must_reach() {
+    fn a_replica_need_not_replay_a_page_header_or_a_partial_record() {
         let read = |inserted: u64, flushed: u64| {
-            let answer = format!("-2 1 {inserted} {flushed} 8192 0");
-            let written = read_written(&answer).unwrap().unwrap();
+            let response = format!("-2 1 {inserted} {flushed} 8192 0");
+            let written = read_written(&response).unwrap().unwrap();
             assert_eq!(written.position.cluster, u64::MAX - 1);
             (written.position.lsn, written.sent)
         };
@@ -134,10 +134,10 @@ mod tests {
     }
 
     #[test]
-    fn another_answer_is_an_error_that_shows_it() {
-        for answer in ["1 1", "t", "1 1 0/16B3748 1 8192 0"] {
-            let error = read_written(answer).unwrap_err().to_string();
-            assert!(error.contains(answer), "{error}");
+    fn an_unexpected_response_is_quoted_in_the_error() {
+        for response in ["1 1", "t", "1 1 0/16B3748 1 8192 0"] {
+            let error = read_written(response).unwrap_err().to_string();
+            assert!(error.contains(response), "{error}");
         }
     }
 }

@@ -43,7 +43,7 @@ pub use settings::Settings;
 
 /// The times at which a waiting read queries the projection again, as percentages of `max_wait`. The early checks are
 /// close together because most waits are short. No wait costs more than these seven queries.
-const LOOKS: [u32; 7] = [2, 6, 14, 30, 50, 70, 90];
+const POLL_SCHEDULE: [u32; 7] = [2, 6, 14, 30, 50, 70, 90];
 
 /// A read model, together with a background task that monitors its lag.
 ///
@@ -79,7 +79,7 @@ impl<M: Model> Projection<M> {
         metrics: &Metrics,
     ) -> Result<Self, StartError> {
         settings.check()?;
-        let series = metrics.of(name).ok_or(StartError::ProjectionName)?;
+        let series = metrics.series_for(name).ok_or(StartError::ProjectionName)?;
         let model = Arc::new(model);
         let mut polls = JoinSet::new();
         polls.spawn(Alarm::new(&series, &settings).follow(Arc::clone(&model)));
@@ -134,20 +134,20 @@ impl<M: Model> Projection<M> {
         if seen.version >= min_version {
             return Ok(self.count(ProjectionReadPath::Projection, seen, min_version));
         }
-        let begun = Instant::now();
+        let started = Instant::now();
         let limit = self.settings.timeout;
-        if self.budget.take(begun) {
+        if self.budget.take(started) {
             match timeout(limit, self.model.merged(user, &seen)).await {
                 // Do not wait even if the merged view is still too old. The projection cannot receive a write that the
                 // write model does not have.
                 Ok(Ok(merged)) => {
                     return Ok(self.count(ProjectionReadPath::Merged, merged, min_version));
                 }
-                Ok(Err(error)) => self.series.failed_merges.note(error),
+                Ok(Err(error)) => self.series.failed_merges.record(error),
                 Err(_) => self.series.failed_merges.note_silence(limit),
             }
         }
-        Ok(self.wait(user, seen, min_version, begun).await)
+        Ok(self.wait(user, seen, min_version, started).await)
     }
 
     /// Returns the lag if it exceeds `max_lag`, so that a page can show how old its data may be.
@@ -161,19 +161,19 @@ impl<M: Model> Projection<M> {
         user: &M::User,
         mut seen: Versioned<M::View>,
         min_version: i64,
-        begun: Instant,
+        started: Instant,
     ) -> Reading<M::View> {
         let max_wait = self.settings.max_wait;
-        let deadline = begun + max_wait;
-        for due in LOOKS.map(|hundredths| begun + max_wait * hundredths / 100) {
+        let deadline = started + max_wait;
+        for due in POLL_SCHEDULE.map(|hundredths| started + max_wait * hundredths / 100) {
             sleep_until(due).await;
             if Instant::now() >= deadline {
                 break;
             }
             match timeout_at(deadline, self.model.projected(user)).await {
                 // A projection that is spread over several servers may return an older version than it did before.
-                Ok(Ok(again)) if again.version > seen.version => seen = again,
-                Ok(Err(error)) => self.series.failed_looks.note(error),
+                Ok(Ok(reread)) if reread.version > seen.version => seen = reread,
+                Ok(Err(error)) => self.series.failed_checks.record(error),
                 Ok(Ok(_)) | Err(_) => {}
             }
             if seen.version >= min_version {
@@ -186,17 +186,17 @@ impl<M: Model> Projection<M> {
     /// Classifies the view as fresh or behind, and counts the read in the metrics and the merge budget.
     fn count(
         &self,
-        way: ProjectionReadPath,
+        read_path: ProjectionReadPath,
         seen: Versioned<M::View>,
         min_version: i64,
     ) -> Reading<M::View> {
-        let (way, reading) = if seen.version >= min_version {
-            (way, Reading::Fresh(seen))
+        let (read_path, reading) = if seen.version >= min_version {
+            (read_path, Reading::Fresh(seen))
         } else {
             (ProjectionReadPath::Behind, Reading::Behind(seen))
         };
         self.budget.count();
-        self.series.read(way);
+        self.series.read(read_path);
         reading
     }
 }

@@ -36,7 +36,7 @@ pub struct Replicas<P> {
     budget: Budget,
     metrics: Metrics,
     /// The round-robin counter that spreads reads over the replicas.
-    turn: AtomicUsize,
+    next_replica: AtomicUsize,
     _polls: JoinSet<()>,
 }
 
@@ -85,9 +85,9 @@ impl<P: Pool> Replicas<P> {
         for (number, (_, pool)) in replicas.iter().enumerate() {
             polls.spawn(Poller::new(pool, &settings).follow_replica(Arc::clone(&board), number));
         }
-        let is_coming = |replica: &Status| replica.trouble == Some(Trouble::CatchingUp);
+        let is_catching_up = |replica: &Status| replica.trouble == Some(Trouble::CatchingUp);
         let is_settled =
-            |view: &ClusterView| !view.pool.is_empty() || !view.replicas.iter().any(is_coming);
+            |view: &ClusterView| !view.pool.is_empty() || !view.replicas.iter().any(is_catching_up);
         board
             .wait(now + settings.max_lag, |view| {
                 is_settled(view).then_some(())
@@ -101,7 +101,7 @@ impl<P: Pool> Replicas<P> {
             budget: Budget::new(settings.primary_share, settings.primary_rate, now),
             metrics: Metrics::new(Arc::clone(&board)),
             board,
-            turn: AtomicUsize::new(0),
+            next_replica: AtomicUsize::new(0),
             _polls: polls,
         })
     }
@@ -119,7 +119,7 @@ impl<P: Pool> Replicas<P> {
     ///
     /// Errors are also logged, because callers usually continue with [`Token::UNKNOWN`].
     pub async fn token(&self, connection: &mut P::Connection) -> Result<Token, TokenError> {
-        let error = match position::written::<P>(connection).await {
+        let error = match position::primary_position::<P>(connection).await {
             Ok(Some(written)) if written.is_uncommitted => TokenError::Uncommitted,
             Ok(Some(written)) => return Ok(self.key.sign(written.position)),
             Ok(None) => TokenError::Replica,
@@ -146,19 +146,19 @@ impl<P: Pool> Replicas<P> {
         tokens: impl IntoIterator<Item = Token>,
     ) -> Result<Route<'_, P>, ComeAgain> {
         let (write, mut doubt) = self.latest(tokens);
-        let mut way = ReadPath::Replica;
-        if doubt.is_some() && self.primary_takes(Budget::take_spare) {
+        let mut read_path = ReadPath::Replica;
+        if doubt.is_some() && self.primary_admits(Budget::take_spare) {
             return Ok(self.route(None, ReadPath::Primary, doubt));
         }
         let mut replica = self.replica_with(write, &self.board.view.load());
         if let (None, Some(write)) = (replica, write) {
-            way = ReadPath::ReplicaAfterWait;
+            read_path = ReadPath::ReplicaAfterWait;
             match self.wait_for(write).await {
                 WaitResult::Replica(number) => replica = Some(number),
-                WaitResult::InVain => {}
+                WaitResult::NoReplica => {}
                 WaitResult::ForFuture => {
                     doubt = Some(Doubt::Future);
-                    if self.primary_takes(Budget::take_spare) {
+                    if self.primary_admits(Budget::take_spare) {
                         return Ok(self.route(None, ReadPath::Primary, doubt));
                     }
                     replica = self.replica_with(None, &self.board.view.load());
@@ -166,12 +166,12 @@ impl<P: Pool> Replicas<P> {
             }
         }
         if replica.is_some() {
-            return Ok(self.route(replica, way, doubt));
+            return Ok(self.route(replica, read_path, doubt));
         }
-        if self.primary_takes(Budget::take) {
+        if self.primary_admits(Budget::take) {
             return Ok(self.route(None, ReadPath::Primary, doubt));
         }
-        self.count(ReadPath::ComeAgain, doubt);
+        self.count(ReadPath::RetryLater, doubt);
         let retry_after = Duration::from_secs(1);
         Err(ComeAgain { retry_after })
     }
@@ -211,38 +211,43 @@ impl<P: Pool> Replicas<P> {
     fn replica_with(&self, write: Option<Position>, view: &ClusterView) -> Option<usize> {
         let has_it =
             |(_, replayed): &&(_, Position)| write.is_none_or(|write| replayed.covers(write));
-        let mut fit = view.pool.iter().filter(has_it);
-        let nth = match fit.clone().count() {
+        let mut eligible = view.pool.iter().filter(has_it);
+        let nth = match eligible.clone().count() {
             0 | 1 => 0,
-            count => self.turn.fetch_add(1, Relaxed) % count,
+            count => self.next_replica.fetch_add(1, Relaxed) % count,
         };
-        fit.nth(nth).map(|(number, _)| *number)
+        eligible.nth(nth).map(|(number, _)| *number)
     }
 
     async fn wait_for(&self, write: Position) -> WaitResult {
-        let begun = Instant::now();
-        let ended = self.board.wait(begun + self.max_wait, |view| {
+        let started = Instant::now();
+        let result = self.board.wait(started + self.max_wait, |view| {
             // Only a poll that started after the token arrived can prove that the write was lost. A token from a later
             // timeline more likely means that the polls have not noticed a failover yet.
-            let is_lost = view.asked > begun
+            let is_lost = view.polled_at > started
                 && write.timeline <= view.written.timeline
                 && write.lsn > view.written.lsn;
             match self.replica_with(Some(write), view) {
                 Some(number) => Some(WaitResult::Replica(number)),
                 None if is_lost => Some(WaitResult::ForFuture),
-                None => view.pool.is_empty().then_some(WaitResult::InVain),
+                None => view.pool.is_empty().then_some(WaitResult::NoReplica),
             }
         });
-        ended.await.unwrap_or(WaitResult::InVain)
+        result.await.unwrap_or(WaitResult::NoReplica)
     }
 
-    fn primary_takes(&self, take: fn(&Budget, Instant) -> bool) -> bool {
+    fn primary_admits(&self, take: fn(&Budget, Instant) -> bool) -> bool {
         self.board.view.load().primary.trouble.is_none() && take(&self.budget, Instant::now())
     }
 
     /// Counts a read and returns the route to `replica`, or to the primary if `replica` is `None`.
-    fn route(&self, replica: Option<usize>, way: ReadPath, doubt: Option<Doubt>) -> Route<'_, P> {
-        self.count(way, doubt);
+    fn route(
+        &self,
+        replica: Option<usize>,
+        read_path: ReadPath,
+        doubt: Option<Doubt>,
+    ) -> Route<'_, P> {
+        self.count(read_path, doubt);
         let replica = replica.map(|number| &self.pools[number]);
         let (server, pool) = replica.map_or((PRIMARY, &self.primary), |(name, pool)| (name, pool));
         Route {
@@ -252,24 +257,24 @@ impl<P: Pool> Replicas<P> {
         }
     }
 
-    fn count(&self, way: ReadPath, doubt: Option<Doubt>) {
+    fn count(&self, read_path: ReadPath, doubt: Option<Doubt>) {
         self.budget.count();
-        self.metrics.read(way, doubt);
+        self.metrics.read(read_path, doubt);
     }
 }
 
 /// The outcome of waiting for a replica to replay a write.
 enum WaitResult {
     Replica(usize),
-    InVain,
+    NoReplica,
     ForFuture,
 }
 
 fn check_names(names: &[Arc<str>]) -> Result<(), StartError> {
-    let unfit = names.iter().enumerate().position(|(number, name)| {
+    let invalid = names.iter().enumerate().position(|(number, name)| {
         !is_label(name) || &**name == PRIMARY || names[..number].contains(name)
     });
-    unfit.map_or(Ok(()), |number| Err(StartError::Name(number + 1)))
+    invalid.map_or(Ok(()), |number| Err(StartError::Name(number + 1)))
 }
 
 impl<'a, P> Route<'a, P> {

@@ -46,32 +46,32 @@ impl Settings {
     pub(crate) fn check(&self) -> Result<(), StartError> {
         let millisecond = Duration::from_millis(1);
         let seconds = Duration::from_secs;
-        within(
+        check_range(
             "poll_interval",
             self.poll_interval,
             millisecond,
             seconds(10),
         )?;
-        within("poll_timeout", self.poll_timeout, millisecond, seconds(10))?;
-        within("max_wait", self.max_wait, Duration::ZERO, seconds(60))?;
-        within("max_lag", self.max_lag, millisecond, seconds(240))?;
-        within("primary_share", self.primary_share, 0.0, 1.0)
+        check_range("poll_timeout", self.poll_timeout, millisecond, seconds(10))?;
+        check_range("max_wait", self.max_wait, Duration::ZERO, seconds(60))?;
+        check_range("max_lag", self.max_lag, millisecond, seconds(240))?;
+        check_range("primary_share", self.primary_share, 0.0, 1.0)
     }
 }
 
-pub(crate) fn within<T: PartialOrd + Copy + std::fmt::Debug>(
+pub(crate) fn check_range<T: PartialOrd + Copy + std::fmt::Debug>(
     name: &'static str,
     value: T,
-    least: T,
-    most: T,
+    min: T,
+    max: T,
 ) -> Result<(), StartError> {
-    if (least..=most).contains(&value) {
+    if (min..=max).contains(&value) {
         Ok(())
     } else {
         Err(StartError::Setting {
             name,
             value: format!("{value:?}"),
-            range: format!("{least:?} to {most:?}"),
+            range: format!("{min:?} to {max:?}"),
         })
     }
 }
@@ -81,19 +81,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_setting_out_of_its_range_is_refused_with_the_range() {
-        let refusal = |change: fn(&mut Settings)| {
+    fn a_setting_out_of_its_range_is_rejected_with_the_range() {
+        let error_for = |change: fn(&mut Settings)| {
             let mut settings = Settings::default();
             change(&mut settings);
             settings.check().unwrap_err().to_string()
         };
         let refusals = [
-            refusal(|settings| settings.poll_interval = Duration::ZERO),
-            refusal(|settings| settings.poll_timeout = Duration::from_secs(11)),
-            refusal(|settings| settings.max_wait = Duration::from_secs(200)),
-            refusal(|settings| settings.max_lag = Duration::from_secs(241)),
-            refusal(|settings| settings.primary_share = 10.0),
-            refusal(|settings| settings.primary_share = f64::NAN),
+            error_for(|settings| settings.poll_interval = Duration::ZERO),
+            error_for(|settings| settings.poll_timeout = Duration::from_secs(11)),
+            error_for(|settings| settings.max_wait = Duration::from_secs(200)),
+            error_for(|settings| settings.max_lag = Duration::from_secs(241)),
+            error_for(|settings| settings.primary_share = 10.0),
+            error_for(|settings| settings.primary_share = f64::NAN),
         ];
         let expected = [
             "`poll_interval` is 0ns\nhint: choose a value from 1ms to 10s",

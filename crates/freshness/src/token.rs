@@ -84,7 +84,7 @@ impl Token {
     }
 
     #[cfg(feature = "redis")]
-    pub(crate) fn unrecalled() -> Self {
+    pub(crate) fn lookup_failed() -> Self {
         Self(Err(Doubt::Unrecalled))
     }
 }
@@ -186,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn blanks_quotes_and_capitals_do_not_matter() {
+    fn whitespace_quotes_and_case_are_ignored() {
         for text in [
             format!(" {TEXT}\r\n"),
             format!("\"{TEXT}\""),
@@ -197,7 +197,7 @@ mod tests {
     }
 
     #[test]
-    fn no_cut_and_no_changed_digit_passes() {
+    fn a_truncated_or_altered_token_is_rejected() {
         for (at, digit) in TEXT.char_indices() {
             assert_eq!(verified(Token::parse(&TEXT[..at])), Err(Doubt::Unreadable));
             let other = if digit == '0' { '1' } else { '0' };

@@ -13,7 +13,7 @@ const TIME_SHIFT: u32 = 80;
 const LAST_TIME: u64 = (1 << 48) - 1;
 
 /// Returns the key of an event. If no gateway has assigned its delivery id, the time of arrival replaces the id's start.
-pub(crate) fn of(context: &Context<'_>) -> Uuid {
+pub(crate) fn from_context(context: &Context<'_>) -> Uuid {
     if context.delivery.get_version_num() == 7 {
         return context.delivery;
     }

@@ -79,7 +79,7 @@ impl Record {
                 let context = event
                     .message
                     .attribute(hookgate_message::attribute::HOOKGATE)?;
-                crate::key::of(&serde_json::from_str(context).ok()?)
+                crate::key::from_context(&serde_json::from_str(context).ok()?)
             }
             Self::Delivery(delivery) => delivery.delivery,
             Self::Step { event, .. } => *event,

@@ -239,7 +239,7 @@ impl Recorder {
     /// Records what has just happened to an event.
     pub fn step(&self, event: &Received<'_>, step: Step) {
         self.push(Record::Step {
-            event: key::of(&event.context),
+            event: key::from_context(&event.context),
             tenant: event.tenant.to_owned(),
             at: self.0.shared.clock.wall_ms(),
             serial: self.0.serial.fetch_add(1, Relaxed),
@@ -292,8 +292,8 @@ impl Recorder {
     }
 
     /// Has the buffered records written now, and returns the number of records that they complete.
-    fn hurry(&self) -> u64 {
-        let (target, is_news) = self.0.shared.buffer().hurry();
+    fn request_flush(&self) -> u64 {
+        let (target, is_news) = self.0.shared.buffer().request_flush();
         if is_news {
             self.0.shared.wake.notify_one();
         }
@@ -307,7 +307,7 @@ impl Recorder {
         if !self.is_enabled() || shared.progress.borrow().is_behind {
             return;
         }
-        let target = self.hurry();
+        let target = self.request_flush();
         let mut progress = shared.progress.subscribe();
         let stored =
             progress.wait_for(|progress| progress.finished >= target || progress.is_behind);
@@ -315,7 +315,7 @@ impl Recorder {
             shared.fall_behind(shared.clock.wall_ms().saturating_sub(millis(FLUSH_TIMEOUT)));
             if let Some(line) = shared.outage.failed("slow") {
                 tracing::warn!(
-                    left_out = line.left_out,
+                    left_out = line.suppressed,
                     "the history store is too slow: events no longer wait for it"
                 );
             }
@@ -329,7 +329,7 @@ impl Recorder {
         }
         self.close_pointers().await;
         let shared = &self.0.shared;
-        let target = self.hurry();
+        let target = self.request_flush();
         let mut progress = shared.progress.subscribe();
         let flushes = progress.borrow().count_flushes;
         let deadline = Instant::now() + CLOSE_TIMEOUT;

@@ -139,7 +139,7 @@ fn find_damage_in(directory: &Path, scope: Scope) -> Result<Option<String>> {
 /// Describes the first damage in a history, which may be in use. Reads the newest partitions first, and after `time_limit`
 /// checks only that the others exist.
 pub fn find_damage(directory: &Path, time_limit: Option<Duration>) -> Result<Option<String>> {
-    let began = Instant::now();
+    let started = Instant::now();
     match HistoryStore::open(&Location::Directory(directory.to_owned())) {
         Err(error @ HistoryError::Version { .. }) => return Err(error),
         Err(HistoryError::Missing(_)) if partition_files(directory)?.is_empty() => return Ok(None),
@@ -151,7 +151,7 @@ pub fn find_damage(directory: &Path, time_limit: Option<Duration>) -> Result<Opt
     let catalog = sqlite::open(&directory.join(CATALOG), TIMEOUT)?;
     for partition in partitions(&catalog)? {
         let scope = Scope::Partition(partition.0);
-        if time_limit.is_some_and(|limit| began.elapsed() > limit)
+        if time_limit.is_some_and(|limit| started.elapsed() > limit)
             && directory.join(file_name(scope)).exists()
         {
             continue;

@@ -191,7 +191,7 @@ impl Sample {
     }
 
     /// Returns another delivery of the event: a duplicate if `status` is 0, and otherwise a rejection.
-    fn again(&self, after: u64, status: u16) -> DeliveryRecord {
+    fn redelivery(&self, after: u64, status: u16) -> DeliveryRecord {
         let rejection = json!({ "kind": "overloaded", "reason": "too many", "after": after })
             .to_string()
             .into();

@@ -124,7 +124,7 @@ impl Outcome {
     ///
     /// A temporary failure gets its usual status only if the provider retries on that status, according to `manifest`.
     /// Some providers treat every 4xx status as final. They get 503 instead, or another status that they retry on.
-    pub fn answer(self, manifest: Option<&Manifest>) -> HttpResponse {
+    pub fn into_response(self, manifest: Option<&Manifest>) -> HttpResponse {
         let temporary = |status: u16| {
             let is_retried = |status: &u16| manifest.is_none_or(|it| it.retries_on(*status));
             [status, 503, 500, 429]
@@ -135,20 +135,22 @@ impl Outcome {
         match self {
             Self::Accepted(response) => replay(response, 202),
             Self::Duplicate(response) => {
-                let mut answer = replay(response, 200);
-                answer
+                let mut reply = replay(response, 200);
+                reply
                     .headers
                     .push(("hookgate-duplicate".into(), "true".into()));
-                answer
+                reply
             }
             Self::Handshake(response) => {
-                let mut answer = replay(response, 200);
-                answer
+                let mut reply = replay(response, 200);
+                reply
                     .headers
                     .push(("x-content-type-options".into(), "nosniff".into()));
-                answer
+                reply
             }
-            Self::InFlight => later(temporary(409), "this event is being processed", 1),
+            Self::InFlight => {
+                retry_later_response(temporary(409), "this event is being processed", 1)
+            }
             Self::Rejected(kind @ RejectKind::MissingSignature)
                 if manifest.is_some_and(|it| it.retry_unsigned) =>
             {
@@ -165,28 +167,30 @@ impl Outcome {
                         body: Bytes::new(),
                     }
                 }
-                answer => answer,
+                reply => reply,
             },
             Self::UnknownSource => error(404, "no such source"),
             Self::Forbidden => error(403, "sender not allowed"),
             Self::Method => {
-                let mut answer = error(405, "method not allowed");
-                answer.headers.push((
+                let mut reply = error(405, "method not allowed");
+                reply.headers.push((
                     "allow".into(),
                     "POST, PUT, PATCH, GET, HEAD, OPTIONS".into(),
                 ));
-                answer
+                reply
             }
             Self::TooLarge => error(413, "too large"),
             Self::TooSlow => error(temporary(408), "the body did not arrive in time"),
             Self::Overloaded {
                 retry_after,
                 limit: OverloadLimit::Rate,
-            } => later(temporary(429), "rate limit exceeded", retry_after),
+            } => retry_later_response(temporary(429), "rate limit exceeded", retry_after),
             Self::Overloaded { retry_after, .. } => {
-                later(temporary(429), "too many events wait", retry_after)
+                retry_later_response(temporary(429), "too many events wait", retry_after)
             }
-            Self::Unavailable | Self::PluginSlow => later(temporary(503), "try again later", 5),
+            Self::Unavailable | Self::PluginSlow => {
+                retry_later_response(temporary(503), "try again later", 5)
+            }
             Self::PluginFault => error(temporary(500), "the delivery could not be processed"),
         }
     }
@@ -242,12 +246,12 @@ fn error(status: u16, text: &str) -> HttpResponse {
     }
 }
 
-fn later(status: u16, text: &str, seconds: u64) -> HttpResponse {
-    let mut answer = error(status, text);
-    answer
+fn retry_later_response(status: u16, text: &str, seconds: u64) -> HttpResponse {
+    let mut response = error(status, text);
+    response
         .headers
         .push(("retry-after".into(), seconds.to_string()));
-    answer
+    response
 }
 
 #[cfg(test)]

@@ -194,17 +194,17 @@ impl<B: Backend> Gateway<B> {
         source: &Arc<Source>,
         delivery: Arc<Delivery>,
         arrived: Instant,
-        hold: DeliveryResource,
+        resource: DeliveryResource,
     ) -> Outcome {
         if !source.policy.spills {
-            return self.process(source, delivery, arrived, hold).await;
+            return self.process(source, delivery, arrived, resource).await;
         }
         // A sender that has disconnected will not send the event again.
         let gateway = Arc::clone(self);
         let source = Arc::clone(source);
         let outcome = self
             .acceptor
-            .detached(async move { gateway.process(&source, delivery, arrived, hold).await });
+            .detached(async move { gateway.process(&source, delivery, arrived, resource).await });
         outcome.await.unwrap_or(Outcome::Unavailable)
     }
 
@@ -214,7 +214,7 @@ impl<B: Backend> Gateway<B> {
         source: &Arc<Source>,
         delivery: Arc<Delivery>,
         arrived: Instant,
-        hold: DeliveryResource,
+        resource: DeliveryResource,
     ) -> Outcome {
         // 1. Check that the source has its plugin and its secrets.
         let ready = match &source.state {
@@ -252,7 +252,7 @@ impl<B: Backend> Gateway<B> {
             event,
             verified,
             arrived,
-            hold,
+            resource,
         };
         let identified = if is_large {
             Box::pin(self.identifier.identify_large(source, authenticated)).await

@@ -91,22 +91,22 @@ pub struct LocalLoad {
 
 impl LocalLoad {
     /// Increments the number of events in flight.
-    pub fn begins(&self) {
+    pub fn begin_event(&self) {
         self.running.fetch_add(1, Ordering::Relaxed);
     }
 
     /// Decrements the number of events in flight.
-    pub fn ends(&self) {
+    pub fn end_event(&self) {
         self.running.fetch_sub(1, Ordering::Relaxed);
     }
 
     /// Adds `bytes` to the memory that deliveries hold.
-    pub fn holds(&self, bytes: usize) {
+    pub fn add_bytes(&self, bytes: usize) {
         self.bytes.fetch_add(bytes, Ordering::Relaxed);
     }
 
     /// Subtracts `bytes` from the memory that deliveries hold.
-    pub fn frees(&self, bytes: usize) {
+    pub fn release_bytes(&self, bytes: usize) {
         self.bytes.fetch_sub(bytes, Ordering::Relaxed);
     }
 
@@ -132,7 +132,7 @@ pub struct Pressure {
     /// The separate queues with their names.
     separate: Vec<(String, DepthGate, FairShares)>,
     /// The index in `separate` of each tenant that has such a queue.
-    separate_of: HashMap<String, usize>,
+    separate_by_tenant: HashMap<String, usize>,
     /// The moving average of the send latency, in microseconds. It is reset to zero after a poll interval without
     /// sends.
     send_us: AtomicU64,
@@ -154,7 +154,7 @@ impl Pressure {
             depth: DepthGate::default(),
             shares: FairShares::default(),
             separate: Vec::new(),
-            separate_of: HashMap::new(),
+            separate_by_tenant: HashMap::new(),
             send_us: AtomicU64::new(0),
             sends: AtomicU64::new(0),
             throttled: AtomicU64::new(0),
@@ -172,7 +172,7 @@ impl Pressure {
         let index = self.separate.len();
         self.separate
             .push((name.to_owned(), DepthGate::default(), FairShares::default()));
-        self.separate_of
+        self.separate_by_tenant
             .extend(tenants.iter().map(|tenant| (tenant.clone(), index)));
     }
 
@@ -193,20 +193,20 @@ impl Pressure {
 
     /// Returns whether a new event from this tenant may be admitted now. If so, counts the event toward the tenant's
     /// share.
-    pub fn takes(&self, tenant: &Name) -> bool {
+    pub fn admits(&self, tenant: &Name) -> bool {
         let (gate, shares) = self.queue_of(tenant);
         let level = self.with_load(gate.level(Some(tenant.as_str()), &self.limits, || self.now()));
         level != PressureLevel::Full && shares.take(tenant, level == PressureLevel::Shared)
     }
 
     /// Removes an event that was rejected for another reason from the tenant's share.
-    pub fn give_back(&self, tenant: &Name) {
-        self.queue_of(tenant).1.give_back(tenant);
+    pub fn release(&self, tenant: &Name) {
+        self.queue_of(tenant).1.release(tenant);
     }
 
     fn queue_of(&self, tenant: &Name) -> (&DepthGate, &FairShares) {
         match self
-            .separate_of
+            .separate_by_tenant
             .get(tenant.as_str())
             .map(|index| &self.separate[*index])
         {
@@ -227,7 +227,7 @@ impl Pressure {
             return PressureLevel::Full;
         }
         let is_crowded = running >= self.limits.max_running / 4 * 3;
-        by_depth.max(if is_crowded || self.feels_pressed() {
+        by_depth.max(if is_crowded || self.is_under_pressure() {
             PressureLevel::Shared
         } else {
             PressureLevel::Open
@@ -250,7 +250,7 @@ impl Pressure {
         &self.limits
     }
 
-    fn feels_pressed(&self) -> bool {
+    fn is_under_pressure(&self) -> bool {
         let send = Duration::from_micros(self.send_us.load(Ordering::Relaxed));
         self.load.bytes() >= self.limits.memory_budget / 4 * 3
             || send >= self.limits.slow_send
@@ -258,16 +258,16 @@ impl Pressure {
     }
 
     /// Records the duration of a send attempt, successful or not, and whether the queue throttled it.
-    pub fn sent(&self, took: Duration, is_throttled: bool) {
+    pub fn sent(&self, elapsed: Duration, is_throttled: bool) {
         const WEIGHT: u64 = 16;
-        let took = u64::try_from(took.as_micros()).unwrap_or(u64::MAX / WEIGHT);
+        let elapsed = u64::try_from(elapsed.as_micros()).unwrap_or(u64::MAX / WEIGHT);
         self.sends.fetch_add(1, Ordering::Relaxed);
         if is_throttled {
             self.throttled.fetch_add(1, Ordering::Relaxed);
         }
         // Concurrent sends can overwrite each other's updates, which is acceptable for an average.
         let average = self.send_us.load(Ordering::Relaxed);
-        let average = average - average / WEIGHT + took / WEIGHT;
+        let average = average - average / WEIGHT + elapsed / WEIGHT;
         self.send_us.store(average, Ordering::Relaxed);
     }
 
@@ -282,7 +282,7 @@ impl Pressure {
         read: Option<Result<QueueDepth, QueueError>>,
         by_tenant: Option<Vec<(TenantId, u64)>>,
     ) {
-        self.reckon_shares();
+        self.compute_shares();
         match read {
             Some(Ok(depth)) => {
                 let total = depth.total().saturating_sub(depth.exempt);
@@ -331,7 +331,7 @@ impl Pressure {
         }
     }
 
-    fn reckon_shares(&self) {
+    fn compute_shares(&self) {
         self.shares.end_interval();
         for (_, _, shares) in &self.separate {
             shares.end_interval();

@@ -27,9 +27,9 @@ use crate::tenants::Source;
 pub use request::RedactedRequest;
 
 /// The maximum number of records per source. Requests that match no source count as one source.
-const OF_ONE: usize = 50;
+const MAX_PER_SOURCE: usize = 50;
 /// The maximum number of records in total.
-const OF_ALL: usize = 2000;
+const MAX_TOTAL: usize = 2000;
 /// The maximum length of a stored reason, in bytes.
 const MAX_REASON: usize = 1024;
 
@@ -96,7 +96,7 @@ impl RejectCause {
     pub fn explained(kind: &'static str, reason: &str, explanation: Option<RejectHints>) -> Self {
         Self {
             kind,
-            reason: request::cut(reason, MAX_REASON),
+            reason: request::truncate(reason, MAX_REASON),
             explanation,
             event: String::new(),
         }
@@ -104,7 +104,7 @@ impl RejectCause {
 
     /// Adds the `ce-id` of the event that was rejected.
     #[must_use]
-    pub fn of_event(self, event: String) -> Self {
+    pub fn with_event(self, event: String) -> Self {
         Self { event, ..self }
     }
 
@@ -153,7 +153,7 @@ impl RejectedDelivery {
             received_at,
             source: source.map(|source| format!("{}/{}", source.tenant, source.name)),
             sender: LogContext::current_sender(),
-            status: outcome.clone().answer(manifest).status,
+            status: outcome.clone().into_response(manifest).status,
             cause,
             request,
             in_history: false,
@@ -187,7 +187,7 @@ impl RejectedDelivery {
 
 /// The recent rejections of all sources. They survive a configuration reload, but not a restart.
 pub struct RejectLog {
-    kept: Mutex<RejectBuffers>,
+    buffers: Mutex<RejectBuffers>,
     detailed: DefaultDirectRateLimiter,
     hashed: DefaultDirectRateLimiter,
     history: Recorder,
@@ -204,7 +204,7 @@ impl RejectLog {
     /// Creates an empty log.
     pub fn new(history: Recorder) -> Self {
         Self {
-            kept: Mutex::default(),
+            buffers: Mutex::default(),
             detailed: RateLimiter::direct(DETAILED),
             hashed: RateLimiter::direct(HASHED),
             history,
@@ -285,18 +285,18 @@ impl RejectLog {
     }
 
     fn lock(&self) -> MutexGuard<'_, RejectBuffers> {
-        self.kept.lock().unwrap_or_else(PoisonError::into_inner)
+        self.buffers.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 impl RejectBuffers {
     fn add(&mut self, reject: Arc<RejectedDelivery>) {
-        let own = self.by_source.entry(reject.source.clone()).or_default();
-        own.push_back(reject);
-        if own.len() > OF_ONE {
-            return make_room(own);
+        let source_rejects = self.by_source.entry(reject.source.clone()).or_default();
+        source_rejects.push_back(reject);
+        if source_rejects.len() > MAX_PER_SOURCE {
+            return make_room(source_rejects);
         }
-        if self.count < OF_ALL {
+        if self.count < MAX_TOTAL {
             self.count += 1;
             return;
         }
@@ -315,11 +315,11 @@ impl RejectBuffers {
 fn make_room(kept: &mut VecDeque<Arc<RejectedDelivery>>) {
     // Each entry has a class, the index of its oldest record, and its number of records.
     let mut classes = Vec::new();
-    for (place, reject) in kept.iter().enumerate() {
+    for (index, reject) in kept.iter().enumerate() {
         let class = reject.cause.class();
         match classes.iter_mut().find(|(known, _, _)| *known == class) {
             Some((_, _, count)) => *count += 1,
-            None => classes.push((class, place, 1)),
+            None => classes.push((class, index, 1)),
         }
     }
     let commonest = classes
@@ -355,7 +355,7 @@ mod tests {
     }
 
     #[test]
-    fn a_flood_pushes_out_neither_another_kind_nor_what_is_explained_nor_another_source() {
+    fn a_flood_does_not_evict_other_kinds_diagnosed_rejections_or_other_sources() {
         let rejects = RejectLog::new(Recorder::default());
         rejects.keep(reject("t/other", 0, RejectCause::new("bad-signature", "")));
         rejects.keep(reject("t/s", 1, RejectCause::new("stale", "")));
@@ -369,7 +369,7 @@ mod tests {
     }
 
     #[test]
-    fn of_all_sources_the_fullest_give_way_and_then_the_oldest() {
+    fn eviction_prefers_the_fullest_source_and_then_the_oldest_record() {
         let rejects = RejectLog::new(Recorder::default());
         let keep =
             |source: &str, at| rejects.keep(reject(source, at, RejectCause::new("stale", "")));
@@ -379,12 +379,12 @@ mod tests {
         }
         let is_quiet = |reject: &RejectedDelivery| reject.source.as_deref() == Some("t/quiet");
         assert_eq!(times(&rejects, is_quiet), [0]);
-        assert_eq!(rejects.newest().len(), OF_ALL);
+        assert_eq!(rejects.newest().len(), MAX_TOTAL);
         for at in 5000..8000 {
             keep(&format!("t/one-{at}"), at);
         }
         let expected: Vec<_> = (6000..8000).rev().collect();
         assert_eq!(times(&rejects, |_| true), expected);
-        assert_eq!(rejects.lock().by_source.len(), OF_ALL);
+        assert_eq!(rejects.lock().by_source.len(), MAX_TOTAL);
     }
 }

@@ -153,7 +153,7 @@ impl IndexState {
 pub struct SpillIndex {
     state: Mutex<IndexState>,
     /// The number of this gateway's own entries. While there are none, a delivery takes no lock.
-    own: AtomicUsize,
+    local_count: AtomicUsize,
     added: Notify,
 }
 
@@ -167,7 +167,7 @@ impl SpillIndex {
     /// Under steady load some event is always in the spill, which would therefore never end. Once the drain has caught up,
     /// an event waits only behind those of its own group.
     pub fn blocks(&self, (tenant, source): (&Name, &Name), group: &str, now: u64) -> bool {
-        self.own.load(SeqCst) > 0
+        self.local_count.load(SeqCst) > 0
             && self
                 .state()
                 .sources
@@ -218,7 +218,7 @@ impl SpillIndex {
         });
         if is_own && !std::mem::replace(was_own, true) {
             *spill.own_groups.entry(entry.group).or_default() += 1;
-            self.own.fetch_add(1, SeqCst);
+            self.local_count.fetch_add(1, SeqCst);
         }
     }
 
@@ -263,7 +263,7 @@ impl SpillIndex {
             if let Some(count @ 2..) = spill.own_groups.remove(&entry.group) {
                 spill.own_groups.insert(entry.group, count - 1);
             }
-            self.own.fetch_sub(1, SeqCst);
+            self.local_count.fetch_sub(1, SeqCst);
         }
         state.release(&names.0, entry);
     }
@@ -354,11 +354,11 @@ mod tests {
     }
 
     fn write(index: &SpillIndex, tenant: &str, entry: SpillEntry) -> bool {
-        let has_room = index.reserve(&names(tenant).0, entry, 2 * MIN_CHARGE);
-        if has_room {
+        let has_capacity = index.reserve(&names(tenant).0, entry, 2 * MIN_CHARGE);
+        if has_capacity {
             index.finish_write(names(tenant), entry, true);
         }
-        has_room
+        has_capacity
     }
 
     #[test]
@@ -380,7 +380,7 @@ mod tests {
     }
 
     #[test]
-    fn a_stuck_group_leaves_room_for_the_others_until_its_first_entry_is_gone() {
+    fn a_stuck_group_leaves_capacity_for_the_others_until_its_first_entry_is_gone() {
         let index = SpillIndex::default();
         let t = names("t");
         let all = [entry(1, "a"), entry(2, "a"), entry(3, "a"), entry(4, "b")];

@@ -191,8 +191,8 @@ impl<S: Into<Arc<Source>>> FromIterator<S> for Tenants {
     fn from_iter<I: IntoIterator<Item = S>>(sources: I) -> Self {
         let mut by_tenant = HashMap::<Name, TenantSources>::new();
         for source in sources.into_iter().map(S::into) {
-            let of_tenant = by_tenant.entry(source.tenant.clone()).or_default();
-            of_tenant.insert(source.name.clone(), source);
+            let tenant_sources = by_tenant.entry(source.tenant.clone()).or_default();
+            tenant_sources.insert(source.name.clone(), source);
         }
         Self {
             with_client_certificate: (
@@ -276,7 +276,7 @@ pub struct IdentityRules {
     pub hidden_parameters: Vec<String>,
     /// The query string of the source's `public_url`. A request with the same parameters in a different order has the
     /// same content.
-    pub told_query: Option<String>,
+    pub public_url_query: Option<String>,
     /// The location of an ordering key that takes precedence over the plugin's. It has no effect on deduplication.
     pub ordering_key: Option<KeyLocator>,
 }

@@ -26,33 +26,33 @@ pub const NOON: u64 = 1_700_000_000_000;
 pub struct FakePlugin {
     /// The manifest that the plugin reports.
     pub manifest: Manifest,
-    answer: Mutex<Result<Verdict, PluginFault>>,
-    asked: Mutex<Vec<(Arc<Delivery>, Arc<SourceSetup>)>>,
+    result: Mutex<Result<Verdict, PluginFault>>,
+    calls: Mutex<Vec<(Arc<Delivery>, Arc<SourceSetup>)>>,
 }
 
 impl FakePlugin {
-    /// Creates a plugin that has the given JSON manifest and returns `answer` from every call.
-    pub fn of(manifest: &str, answer: Result<Verdict, PluginFault>) -> Self {
+    /// Creates a plugin that has the given JSON manifest and returns `result` from every call.
+    pub fn with_manifest(manifest: &str, result: Result<Verdict, PluginFault>) -> Self {
         Self {
             manifest: Manifest::parse(manifest).unwrap(),
-            answer: Mutex::new(answer),
-            asked: Mutex::default(),
+            result: Mutex::new(result),
+            calls: Mutex::default(),
         }
     }
 
     /// Sets the result of all later calls.
-    pub fn says(&self, answer: Result<Verdict, PluginFault>) {
-        *self.answer.lock().unwrap() = answer;
+    pub fn set_result(&self, result: Result<Verdict, PluginFault>) {
+        *self.result.lock().unwrap() = result;
     }
 
     /// Clears the recorded calls.
     pub fn forget(&self) {
-        self.asked.lock().unwrap().clear();
+        self.calls.lock().unwrap().clear();
     }
 
     /// Returns the arguments of all recorded calls.
-    pub fn asked(&self) -> Vec<(Arc<Delivery>, Arc<SourceSetup>)> {
-        self.asked.lock().unwrap().clone()
+    pub fn calls(&self) -> Vec<(Arc<Delivery>, Arc<SourceSetup>)> {
+        self.calls.lock().unwrap().clone()
     }
 }
 
@@ -66,10 +66,10 @@ impl Plugin for FakePlugin {
         delivery: &Arc<Delivery>,
         setup: &Arc<SourceSetup>,
     ) -> Result<CallResult, PluginFault> {
-        let asked = (Arc::clone(delivery), Arc::clone(setup));
-        self.asked.lock().unwrap().push(asked);
+        let call = (Arc::clone(delivery), Arc::clone(setup));
+        self.calls.lock().unwrap().push(call);
         Ok(CallResult {
-            verdict: self.answer.lock().unwrap().clone()?,
+            verdict: self.result.lock().unwrap().clone()?,
             verified: Verification {
                 holds_body: true,
                 ..Verification::default()

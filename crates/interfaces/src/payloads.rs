@@ -7,7 +7,7 @@ use hookgate_process::priority::pieces;
 use ring::digest::{Context, SHA256};
 
 /// The area of the copies that belong to backlog entries and parked events.
-pub const KEPT: &str = "kept/";
+pub const KEPT_PREFIX: &str = "kept/";
 
 /// The attribute in which a stored pointer message names its own copy of the object. No queue message has it.
 pub const KEPT_ATTRIBUTE: &str = "hookgate-kept";
@@ -63,7 +63,7 @@ pub trait BodyStore: Send + Sync {
     /// Notes that the body has been fetched.
     async fn mark_fetched(&self, message: &Message);
 
-    /// Copies the body to `name` below [`KEPT`]. Returns whether the body was found.
+    /// Copies the body to `name` below [`KEPT_PREFIX`]. Returns whether the body was found.
     async fn keep(&self, message: &Message, name: &str) -> Result<bool, PayloadError>;
 
     /// Deletes the message's copy of its body, if it has one. Failures are ignored.

@@ -171,7 +171,7 @@ impl Connection {
 }
 
 /// Runs an exchange with a timeout, and names the broker in its error.
-pub(crate) async fn within<T>(
+pub(crate) async fn with_timeout<T>(
     limit: Duration,
     address: &BrokerAddress,
     exchange: impl Future<Output = io::Result<T>>,

@@ -7,7 +7,7 @@ use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::{ApiKey, MetadataRequest, MetadataResponse};
 use tokio::time::Instant;
 
-use crate::connection::{Connection, within};
+use crate::connection::{Connection, with_timeout};
 use crate::error::{ProduceError, check_code};
 use crate::settings::{BrokerAddress, ProducerSettings};
 
@@ -48,7 +48,7 @@ impl MetadataClient {
         for address in self.candidates.clone() {
             // The next call asks another broker, because one that has lost its controller keeps serving old metadata.
             self.candidates.rotate_left(1);
-            match within(
+            match with_timeout(
                 settings.connect_timeout,
                 &address,
                 request(&address, settings),

@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, timeout};
 
-use crate::connection::{Connection, within};
+use crate::connection::{Connection, with_timeout};
 use crate::error::ProduceError;
 use crate::metadata::{Leaders, MetadataClient};
 use crate::partition::partition;
@@ -69,7 +69,7 @@ impl Producer {
                 let address = self.leader(&leaders, index)?;
                 if checked.insert(address) {
                     let open = Box::pin(Connection::open(address, &self.settings));
-                    within(self.settings.connect_timeout, address, open).await?;
+                    with_timeout(self.settings.connect_timeout, address, open).await?;
                 }
             }
             Ok(())

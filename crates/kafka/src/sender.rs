@@ -13,7 +13,7 @@ use kafka_protocol::records::{self, Compression, RecordBatchEncoder, RecordEncod
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
-use crate::connection::{Connection, within};
+use crate::connection::{Connection, with_timeout};
 use crate::error::{ProduceError, check_code};
 use crate::settings::{BrokerAddress, ProducerSettings};
 
@@ -24,7 +24,7 @@ const QUEUE_LENGTH: usize = 1024;
 /// How long a request may outlive the timeout that it gives the broker, before the connection is considered dead.
 const GRACE: Duration = Duration::from_secs(10);
 /// Idle connections are closed before a NAT gateway or a load balancer silently drops them.
-const IDLE: Duration = Duration::from_secs(120);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(120);
 /// The age at which a connection is replaced, so that a change of DNS takes effect.
 const MAX_AGE: Duration = Duration::from_mins(10);
 
@@ -88,7 +88,7 @@ impl BrokerSender {
 
     async fn run(mut self, mut queue: mpsc::Receiver<QueuedRecord>) {
         loop {
-            let mut next = match tokio::time::timeout(IDLE, queue.recv()).await {
+            let mut next = match tokio::time::timeout(IDLE_TIMEOUT, queue.recv()).await {
                 Ok(None) => return,
                 Ok(first) => first,
                 Err(_) => {
@@ -141,7 +141,7 @@ impl BrokerSender {
             _ => {
                 let open = Connection::open(address, settings);
                 (
-                    within(settings.connect_timeout, address, open).await?,
+                    with_timeout(settings.connect_timeout, address, open).await?,
                     Instant::now() + MAX_AGE,
                 )
             }
@@ -153,7 +153,7 @@ impl BrokerSender {
                 None => Ok(ProduceResponse::default()),
             }
         };
-        let response = within(settings.timeout.saturating_add(GRACE), address, call).await?;
+        let response = with_timeout(settings.timeout.saturating_add(GRACE), address, call).await?;
         // A broker that serves none of the partitions may no longer be the one that has this name.
         let is_unavailable = |partition: &i32| {
             matches!(
@@ -269,9 +269,9 @@ mod tests {
                 topic: TOPIC.into(),
                 tls: None,
                 sasl: None,
-                timeout: IDLE,
-                connect_timeout: IDLE,
-                metadata_max_age: IDLE,
+                timeout: IDLE_TIMEOUT,
+                connect_timeout: IDLE_TIMEOUT,
+                metadata_max_age: IDLE_TIMEOUT,
             }),
             connection: None,
         };

@@ -19,7 +19,7 @@ use tokio::time::sleep;
 
 /// The maximum number of idle connections to close in one batch. A batch is also limited to an eighth of the idle
 /// connections. Batching helps because finding one connection costs as much as finding many.
-const ROOM: usize = 32;
+const EVICTION_BATCH: usize = 32;
 
 static START: LazyLock<Instant> = LazyLock::new(Instant::now);
 
@@ -59,21 +59,21 @@ pub(super) struct InFlightRequest(Arc<ConnectionActivity>);
 pub(super) struct StreamedResponse(Arc<OnceLock<InFlightRequest>>);
 
 impl StreamedResponse {
-    pub fn hold(&self, request: InFlightRequest) {
+    pub fn attach_request(&self, request: InFlightRequest) {
         let _ = self.0.set(request);
     }
 }
 
 impl ConnectionActivity {
     /// Records the start of a request, which also stops the header timeout.
-    pub fn begins(self: &Arc<Self>) -> InFlightRequest {
+    pub fn begin_request(self: &Arc<Self>) -> InFlightRequest {
         self.requests.fetch_add(1, Ordering::AcqRel);
         self.head.store(false, Ordering::Release);
         InFlightRequest(Arc::clone(self))
     }
 
     /// Restarts the timer that the idle and header timeouts are measured by.
-    pub fn rests(&self) {
+    pub fn reset_idle_timer(&self) {
         let now = u64::try_from(now().as_micros()).unwrap_or(u64::MAX);
         self.since.store(now, Ordering::Release);
     }
@@ -91,20 +91,20 @@ impl ConnectionActivity {
 
     /// Resolves when the connection has been idle for `idle`, when a request head has taken longer than `head`, or when
     /// the listener evicts the connection. The state is polled periodically, so that requests need not reset a timer.
-    pub async fn over(&self, idle: Duration, head: Duration) -> CloseReason {
+    pub async fn wait_for_close(&self, idle: Duration, head: Duration) -> CloseReason {
         let looks = async {
             loop {
                 let left = if self.requests.load(Ordering::Acquire) > 0 {
                     head
                 } else {
                     let is_head = self.head.load(Ordering::Acquire);
-                    let (most, over) = if is_head {
+                    let (timeout, reason) = if is_head {
                         (head, CloseReason::SlowHead)
                     } else {
                         (idle, CloseReason::Idle)
                     };
-                    match most.checked_sub(self.unchanged()) {
-                        None | Some(Duration::ZERO) => return over,
+                    match timeout.checked_sub(self.unchanged()) {
+                        None | Some(Duration::ZERO) => return reason,
                         Some(left) => left,
                     }
                 };
@@ -113,7 +113,7 @@ impl ConnectionActivity {
             }
         };
         tokio::select! {
-            over = looks => over,
+            reason = looks => reason,
             () = self.unwanted.notified() => CloseReason::Idle,
         }
     }
@@ -131,7 +131,7 @@ impl ConnectionActivity {
             self.head_bytes.fetch_add(bytes, Ordering::Relaxed);
         } else {
             self.head_bytes.store(bytes, Ordering::Relaxed);
-            self.rests();
+            self.reset_idle_timer();
             self.head.store(true, Ordering::Release);
         }
     }
@@ -139,7 +139,7 @@ impl ConnectionActivity {
 
 impl Drop for InFlightRequest {
     fn drop(&mut self) {
-        self.0.rests();
+        self.0.reset_idle_timer();
         self.0.requests.fetch_sub(1, Ordering::AcqRel);
     }
 }
@@ -154,7 +154,7 @@ pub(super) struct ConnectionRegistry {
 /// A connection's entry in the registry. Dropping it removes the entry.
 pub(super) struct RegisteredConnection {
     pub activity: Arc<ConnectionActivity>,
-    all: Arc<ConnectionRegistry>,
+    registry: Arc<ConnectionRegistry>,
     number: u64,
 }
 
@@ -165,12 +165,12 @@ impl ConnectionRegistry {
 
     pub fn open(self: &Arc<Self>) -> RegisteredConnection {
         let activity = Arc::<ConnectionActivity>::default();
-        activity.rests();
+        activity.reset_idle_timer();
         let number = self.next.fetch_add(1, Ordering::Relaxed);
         self.all().insert(number, Arc::clone(&activity));
         RegisteredConnection {
             activity,
-            all: Arc::clone(self),
+            registry: Arc::clone(self),
             number,
         }
     }
@@ -180,7 +180,7 @@ impl ConnectionRegistry {
         let all = self.all();
         let idle = all.values().filter_map(|open| Some((open.idle()?, open)));
         let mut idle: Vec<_> = idle.collect();
-        let enough = (idle.len() / 8).clamp(1, ROOM).min(idle.len());
+        let enough = (idle.len() / 8).clamp(1, EVICTION_BATCH).min(idle.len());
         if enough > 0 {
             idle.select_nth_unstable_by(enough - 1, |(a, _), (b, _)| b.cmp(a));
         }
@@ -192,7 +192,7 @@ impl ConnectionRegistry {
 
 impl Drop for RegisteredConnection {
     fn drop(&mut self) {
-        self.all.all().remove(&self.number);
+        self.registry.all().remove(&self.number);
     }
 }
 

@@ -54,7 +54,7 @@ const GATEWAY_PATHS: [&str; 3] = ["/events", "/claims/", "/rejects"];
 const WORKER_PATHS: [&str; 2] = ["/destinations", "/parked"];
 
 /// The timeout for claim store calls made by admin requests.
-const LOOK: Duration = Duration::from_secs(5);
+const CLAIM_STORE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The worker of this process. It is empty while the configuration has no destinations or routes.
 pub type WorkerSlot = Arc<OnceLock<WorkerInstance>>;
@@ -122,23 +122,23 @@ impl<B: Backend> AdminHandler<B> {
         // The worker's problems never make a gateway unready, because it can still accept events.
         let is_cut_off =
             !self.is_gateway && !self.worker.get().is_some_and(WorkerInstance::is_ready);
-        let troubles = [
-            self.readiness.troubles(),
-            self.readiness.refresh_troubles(),
-            self.readiness.control_troubles(),
+        let problems = [
+            self.readiness.problems(),
+            self.readiness.refresh_problems(),
+            self.readiness.control_problems(),
         ];
-        let troubles = troubles.iter().flat_map(|of| &of.all).cloned();
-        let troubles = troubles.chain(self.gateway.disk_problem().map(String::from));
+        let problems = problems.iter().flat_map(|group| &group.all).cloned();
+        let problems = problems.chain(self.gateway.disk_problem().map(String::from));
         let worker_loss = || self.worker.get()?.parking_loss().map(String::from);
-        let troubles = troubles.chain(self.readiness.parking_loss().or_else(worker_loss));
-        let troubles = troubles.chain(is_cut_off.then(|| "the queue is not responding".into()));
-        (self.readiness.get() && !is_cut_off, troubles.collect())
+        let problems = problems.chain(self.readiness.parking_loss().or_else(worker_loss));
+        let problems = problems.chain(is_cut_off.then(|| "the queue is not responding".into()));
+        (self.readiness.get() && !is_cut_off, problems.collect())
     }
 
-    /// Responds to `/readyz`. The response includes details only if `tells` is true, which means that the client is
+    /// Responds to `/readyz`. The response includes details only if `shows_details` is true, which means that the client is
     /// authorized.
-    fn readyz(&self, tells: bool) -> Response<Full<Bytes>> {
-        let (ready, troubles) = self.health();
+    fn readyz(&self, shows_details: bool) -> Response<Full<Bytes>> {
+        let (ready, problems) = self.health();
         let worker = self.worker.get();
         let tenants = self.gateway.tenants.load();
         let unavailable: Vec<_> = tenants
@@ -171,20 +171,20 @@ impl<B: Backend> AdminHandler<B> {
         } else {
             StatusCode::SERVICE_UNAVAILABLE
         };
-        if !tells {
+        if !shows_details {
             return reply(status, &json!({ "ready": ready }));
         }
         reply(
             status,
             &json!({
                 "ready": ready,
-                "troubles": troubles,
+                "troubles": problems,
                 "pressure": self.gateway.pressure.level().name(),
                 "queue": self.gateway.backend.browse().and_then(Browse::summary).filter(|_| self.is_gateway),
                 "unavailable_sources": unavailable,
                 "unavailable_destinations": worker.map(WorkerInstance::unavailable).unwrap_or_default(),
                 "forgeable_sources": forgeable,
-                "refused_change": self.readiness.refused().as_deref(),
+                "refused_change": self.readiness.reload_error().as_deref(),
             }),
         )
     }
@@ -213,10 +213,10 @@ impl<B: Backend> AdminHandler<B> {
 
     fn events(&self, query: Query<'_>) -> Response<Full<Bytes>> {
         let Some(queue) = self.gateway.backend.browse() else {
-            let why = "this kind of queue cannot be listed without receiving its messages";
-            return reply(StatusCode::NOT_IMPLEMENTED, &json!({ "error": why }));
+            let reason = "this kind of queue cannot be listed without receiving its messages";
+            return reply(StatusCode::NOT_IMPLEMENTED, &json!({ "error": reason }));
         };
-        match events::page(queue, &EventQuery::of(query), self.run) {
+        match events::page(queue, &EventQuery::parse(query), self.run) {
             Ok(page) => reply(StatusCode::OK, &page),
             Err(error) => {
                 let error = json!({ "error": error.to_string() });
@@ -230,7 +230,7 @@ impl<B: Backend> AdminHandler<B> {
     /// Responds with an event's claim. If `forgets` is true, forgets the claim first.
     async fn claim(&self, key: &str, forgets: bool) -> Response<Full<Bytes>> {
         let store = self.gateway.backend.store();
-        let looked = timeout(LOOK, claims::look(store, key, forgets)).await;
+        let looked = timeout(CLAIM_STORE_TIMEOUT, claims::inspect(store, key, forgets)).await;
         match looked {
             Ok(Ok(looked)) => reply(StatusCode::OK, &json!(looked)),
             Ok(Err(error)) => {
@@ -263,18 +263,18 @@ impl<B: Backend> RequestHandler for AdminHandler<B> {
     ) -> Response<Self::Body> {
         let (head, body) = request.into_parts();
         if is_below(&head, &WORKER_PATHS) {
-            let answer = self.worker_command(&head, body).await;
-            return closing(answer.map(UnsyncBoxBody::new), head.version, true);
+            let response = self.worker_command(&head, body).await;
+            return closing(response.map(UnsyncBoxBody::new), head.version, true);
         }
         let version = head.version;
         let is_unread = !body.is_end_stream();
-        let answer = if head.uri.path() == backup::PATH {
+        let response = if head.uri.path() == backup::PATH {
             self.backup(&head).await
         } else {
-            self.answer(head).await.map(UnsyncBoxBody::new)
+            self.respond(head).await.map(UnsyncBoxBody::new)
         };
         // Other requests have no meaningful body, so it is never read.
-        closing(answer, version, is_unread)
+        closing(response, version, is_unread)
     }
 }
 
@@ -302,7 +302,7 @@ impl<B: Backend> AdminHandler<B> {
         }
     }
 
-    async fn answer(self: &Arc<Self>, head: Parts) -> Response<Full<Bytes>> {
+    async fn respond(self: &Arc<Self>, head: Parts) -> Response<Full<Bytes>> {
         let is_authorized = match self.authorize(&head) {
             Ok(is_authorized) => is_authorized,
             Err(denied) => return denied.response(),
@@ -361,11 +361,11 @@ impl<B: Backend> AdminHandler<B> {
     async fn blocking(
         self: &Arc<Self>,
         uri: &Uri,
-        answer: fn(&Self, Query<'_>) -> Response<Full<Bytes>>,
+        handler: fn(&Self, Query<'_>) -> Response<Full<Bytes>>,
     ) -> Response<Full<Bytes>> {
         let admin = Arc::clone(self);
         let query = uri.query().unwrap_or_default().to_owned();
-        let answered = tokio::task::spawn_blocking(move || answer(&admin, Query(&query))).await;
+        let answered = tokio::task::spawn_blocking(move || handler(&admin, Query(&query))).await;
         let failed = StatusCode::INTERNAL_SERVER_ERROR;
         answered.unwrap_or_else(|_| admin::text(failed, "failed\n"))
     }

@@ -18,25 +18,25 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use super::{ConnectionLimits, STREAM_WINDOW};
 
 /// One source may use a quarter of the budget, so that two flooded sources leave half for the others.
-const OF_SOURCE: usize = 4;
+const SOURCE_DIVISOR: usize = 4;
 /// One connection may use an eighth of the budget, which is half of a source's limit.
-const OF_CONNECTION: usize = 8;
+const CONNECTION_DIVISOR: usize = 8;
 /// Large bodies may use half of the budget.
-const OF_LARGE: usize = 2;
+const LARGE_BODY_DIVISOR: usize = 2;
 
 /// A counter of bytes or requests in use. An increase fails if it would exceed the given limit.
 #[derive(Debug, Default)]
 struct Usage(AtomicUsize);
 
 impl Usage {
-    fn take(&self, more: usize, most: usize) -> bool {
-        let sum = |used: usize| used.checked_add(more).filter(|sum| *sum <= most);
+    fn take(&self, additional: usize, max: usize) -> bool {
+        let sum = |used: usize| used.checked_add(additional).filter(|sum| *sum <= max);
         self.0
             .try_update(Ordering::AcqRel, Ordering::Acquire, sum)
             .is_ok()
     }
 
-    fn give(&self, back: usize) {
+    fn release(&self, back: usize) {
         self.0.fetch_sub(back, Ordering::AcqRel);
     }
 }
@@ -62,8 +62,8 @@ struct BudgetLimits {
 /// The memory budget of a listener.
 pub(super) struct MemoryBudget {
     /// The limits for the whole listener, for each source and for each connection, in that order.
-    most: [BudgetLimits; 3],
-    all: Arc<MemoryAccount>,
+    limits: [BudgetLimits; 3],
+    global: Arc<MemoryAccount>,
     /// The accounts by `tenant/source`. Entries are never removed: there are few sources, and inserting and removing
     /// entries would slow down every request.
     sources: DashMap<String, Arc<MemoryAccount>>,
@@ -74,13 +74,13 @@ impl MemoryBudget {
     pub fn new(limits: &ConnectionLimits, load: Arc<LocalLoad>) -> Self {
         // Every limit allows at least one delivery of the maximum size, however small the budget is.
         let largest = limits.max_body.saturating_add(limits.max_header_bytes);
-        let most = [1, OF_SOURCE, OF_CONNECTION].map(|part| BudgetLimits {
+        let max = [1, SOURCE_DIVISOR, CONNECTION_DIVISOR].map(|part| BudgetLimits {
             bytes: (limits.memory_budget / part).max(largest),
             requests: (limits.max_requests / part).max(1),
         });
         Self {
-            most,
-            all: Arc::default(),
+            limits: max,
+            global: Arc::default(),
             sources: DashMap::new(),
             load,
         }
@@ -94,11 +94,15 @@ impl MemoryBudget {
         connection: &Arc<MemoryAccount>,
     ) -> Option<BudgetShare> {
         let known = self.sources.get(source).map(|part| Arc::clone(&part));
-        let of_source = known
+        let source_account = known
             .unwrap_or_else(|| Arc::clone(&self.sources.entry(source.to_owned()).or_default()));
         let mut share = BudgetShare {
             budget: Arc::clone(self),
-            parts: [Arc::clone(&self.all), of_source, Arc::clone(connection)],
+            parts: [
+                Arc::clone(&self.global),
+                source_account,
+                Arc::clone(connection),
+            ],
             requests: 0,
             bytes: 0,
             large: None,
@@ -120,8 +124,8 @@ pub(super) struct BudgetShare {
 
 impl BudgetShare {
     fn begin(&mut self) -> bool {
-        for (part, most) in self.parts.iter().zip(self.budget.most) {
-            if !part.requests.take(1, most.requests) {
+        for (part, max) in self.parts.iter().zip(self.budget.limits) {
+            if !part.requests.take(1, max.requests) {
                 return false;
             }
             self.requests += 1;
@@ -138,8 +142,8 @@ impl BudgetShare {
     pub fn is_crowded(&self) -> bool {
         self.parts[..2]
             .iter()
-            .zip(self.budget.most)
-            .any(|(part, most)| part.bytes.0.load(Ordering::Relaxed) > most.bytes / 2)
+            .zip(self.budget.limits)
+            .any(|(part, max)| part.bytes.0.load(Ordering::Relaxed) > max.bytes / 2)
     }
 
     /// Waits for room for a large body, and adds its size to the share. The source's small deliveries keep their room.
@@ -155,36 +159,37 @@ impl BudgetShare {
         (is_first || (!self.is_crowded() && self.grow_to(self.bytes + STREAM_WINDOW as usize)))
             .then_some(())?;
         let [all, source, _] = &self.parts;
-        let most = self.budget.most;
+        let max = self.budget.limits;
         let acquire = |account: &MemoryAccount, limit: usize| {
-            let room = account
+            let capacity = account
                 .large
                 .get_or_init(|| Arc::new(Semaphore::new(limit.min(Semaphore::MAX_PERMITS))));
-            Arc::clone(room).acquire_many_owned(u32::try_from(bytes.min(limit)).unwrap_or(u32::MAX))
+            Arc::clone(capacity)
+                .acquire_many_owned(u32::try_from(bytes.min(limit)).unwrap_or(u32::MAX))
         };
         let permits = [
-            acquire(source, most[1].bytes).await.ok()?,
-            acquire(all, most[0].bytes / OF_LARGE).await.ok()?,
+            acquire(source, max[1].bytes).await.ok()?,
+            acquire(all, max[0].bytes / LARGE_BODY_DIVISOR).await.ok()?,
         ];
-        all.bytes.take(bytes, most[0].bytes).then_some(())?;
-        self.budget.load.holds(bytes);
+        all.bytes.take(bytes, max[0].bytes).then_some(())?;
+        self.budget.load.add_bytes(bytes);
         self.large = Some((bytes, permits));
         Some(())
     }
 
     /// Increases the request's share to `bytes` in total. Returns `false` if that would exceed a limit.
     pub fn grow_to(&mut self, bytes: usize) -> bool {
-        let more = bytes.saturating_sub(self.bytes);
+        let additional = bytes.saturating_sub(self.bytes);
         for (level, part) in self.parts.iter().enumerate() {
-            if !part.bytes.take(more, self.budget.most[level].bytes) {
+            if !part.bytes.take(additional, self.budget.limits[level].bytes) {
                 for part in &self.parts[..level] {
-                    part.bytes.give(more);
+                    part.bytes.release(additional);
                 }
                 return false;
             }
         }
-        self.bytes += more;
-        self.budget.load.holds(more);
+        self.bytes += additional;
+        self.budget.load.add_bytes(additional);
         true
     }
 }
@@ -192,16 +197,16 @@ impl BudgetShare {
 impl Drop for BudgetShare {
     fn drop(&mut self) {
         for part in &self.parts {
-            part.bytes.give(self.bytes);
+            part.bytes.release(self.bytes);
         }
         for part in &self.parts[..self.requests] {
-            part.requests.give(1);
+            part.requests.release(1);
         }
         if let Some((bytes, _)) = self.large {
-            self.parts[0].bytes.give(bytes);
-            self.budget.load.frees(bytes);
+            self.parts[0].bytes.release(bytes);
+            self.budget.load.release_bytes(bytes);
         }
-        self.budget.load.frees(self.bytes);
+        self.budget.load.release_bytes(self.bytes);
     }
 }
 
@@ -237,13 +242,13 @@ mod tests {
             share.reserve_large(9000, 1).now_or_never()?.unwrap();
             Some(share)
         };
-        let held = ["a", "a", "b", "c"].map(reserve);
+        let reservations = ["a", "a", "b", "c"].map(reserve);
         assert_eq!(
-            held.each_ref().map(Option::is_some),
+            reservations.each_ref().map(Option::is_some),
             [true, false, true, false]
         );
         assert!(share(&budget, "a", &Arc::default()).unwrap().grow_to(5000));
-        drop(held);
+        drop(reservations);
         assert!(reserve("c").is_some());
         assert_eq!(budget.load.bytes(), 0);
     }
@@ -287,7 +292,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_held_is_given_back() {
+    fn reserved_memory_is_released() {
         let budget = budget(8000, 8);
         let connection = Arc::<MemoryAccount>::default();
         for n in 0..100 {
@@ -297,8 +302,8 @@ mod tests {
             assert!(share(&budget, "refused", &connection).is_none());
         }
         assert_eq!(budget.load.bytes(), 0);
-        assert_eq!(budget.all.bytes.0.load(Ordering::SeqCst), 0);
-        assert_eq!(budget.all.requests.0.load(Ordering::SeqCst), 0);
+        assert_eq!(budget.global.bytes.0.load(Ordering::SeqCst), 0);
+        assert_eq!(budget.global.requests.0.load(Ordering::SeqCst), 0);
         assert_eq!(connection.requests.0.load(Ordering::SeqCst), 0);
         let idle = |part: &MemoryAccount| {
             part.requests.0.load(Ordering::SeqCst) == 0 && part.bytes.0.load(Ordering::SeqCst) == 0

@@ -61,7 +61,7 @@ pub enum ClientError {
     },
     /// The connection was established, but no valid HTTP response arrived.
     #[error("{listener} at {address} did not respond: {reason}")]
-    Answer {
+    NoResponse {
         /// The listener that the request was for.
         listener: ListenerKind,
         /// The address of the listener.
@@ -79,7 +79,7 @@ impl ClientError {
                 address,
                 reason,
             },
-            RequestError::Exchange(error) => Self::Answer {
+            RequestError::Exchange(error) => Self::NoResponse {
                 listener,
                 address,
                 reason: error.to_string(),

@@ -20,18 +20,18 @@ const HTTP: &str = "hookgate::http";
 pub(super) struct HeaderTimeout;
 
 /// Logs a connection that was closed because its IP address has reached the connection limit.
-pub(super) fn tell_crowded(from: SocketAddr, limits: &ConnectionLimits, telemetry: &Telemetry) {
+pub(super) fn report_crowded(from: SocketAddr, limits: &ConnectionLimits, telemetry: &Telemetry) {
     if let Some(line) = telemetry.connection_line("too-many-connections") {
         tracing::warn!(
             target: HTTP,
-            %from, max_connections_per_address = limits.max_connections_per_address, left_out = line.left_out,
+            %from, max_connections_per_address = limits.max_connections_per_address, left_out = line.suppressed,
             "too many connections from one address: closed (`server.max_connections_per_address`)"
         );
     }
 }
 
 /// Logs the error that ended a connection. `read` is the number of bytes received of the last request head.
-pub(super) fn tell(
+pub(super) fn log_close(
     error: &(dyn Error + 'static),
     from: SocketAddr,
     read: usize,
@@ -39,13 +39,13 @@ pub(super) fn tell(
     telemetry: &Telemetry,
 ) {
     tracing::debug!(target: HTTP, %error, "connection ended");
-    let Some(cause) = CloseCause::of(error) else {
+    let Some(cause) = CloseCause::from_error(error) else {
         return;
     };
     let Some(line) = telemetry.connection_line(cause.kind()) else {
         return;
     };
-    let left_out = line.left_out;
+    let left_out = line.suppressed;
     match cause {
         CloseCause::LargeHead => tracing::warn!(
             target: HTTP,
@@ -90,7 +90,7 @@ enum CloseCause {
 impl CloseCause {
     /// Classifies a connection error. Returns `None` if it is not a rejection, for example because the peer
     /// disconnected.
-    fn of(error: &(dyn Error + 'static)) -> Option<Self> {
+    fn from_error(error: &(dyn Error + 'static)) -> Option<Self> {
         if let Some(error) = error.downcast_ref::<hyper::Error>() {
             return if error.is_parse_too_large() {
                 Some(Self::LargeHead)

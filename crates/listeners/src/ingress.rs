@@ -53,7 +53,7 @@ struct DeliveryPath<'a> {
 }
 
 impl<'a> DeliveryPath<'a> {
-    fn of(path: &'a str) -> Option<Self> {
+    fn parse(path: &'a str) -> Option<Self> {
         let (tenant, behind) = path.strip_prefix("/in/")?.split_once('/')?;
         let end = behind.find('/').unwrap_or(behind.len());
         Some(Self {
@@ -67,7 +67,7 @@ impl<'a> DeliveryPath<'a> {
 /// Splits a request target into the source, as `TENANT/SOURCE`, and the rest of the path. The query is ignored.
 pub fn route(target: &str) -> Option<(&str, &str)> {
     let path = target.split('?').next()?;
-    let rest = DeliveryPath::of(path)?.rest;
+    let rest = DeliveryPath::parse(path)?.rest;
     Some((source_of(path, rest), rest))
 }
 
@@ -105,7 +105,7 @@ impl<B: Backend> Ingress<B> {
 
     /// Sets the proxies that may name the sender.
     #[must_use]
-    pub fn behind(self, proxies: TrustedProxies) -> Self {
+    pub fn with_trusted_proxies(self, proxies: TrustedProxies) -> Self {
         Self { proxies, ..self }
     }
 
@@ -127,7 +127,7 @@ impl<B: Backend> Ingress<B> {
         let Some((follower, route)) = self
             .follower
             .as_ref()
-            .zip(DeliveryPath::of(path).filter(is_possible))
+            .zip(DeliveryPath::parse(path).filter(is_possible))
         else {
             return Err(Outcome::UnknownSource);
         };
@@ -162,14 +162,14 @@ impl<B: Backend> Ingress<B> {
     }
 
     fn find(&self, path: &str) -> Option<(Arc<Source>, String)> {
-        let route = DeliveryPath::of(path)?;
+        let route = DeliveryPath::parse(path)?;
         let tenants = self.gateway.tenants.load();
         let source = tenants.find(route.tenant, route.source)?;
         Some((Arc::clone(source), route.rest.to_owned()))
     }
 
     /// Processes a delivery. Returns the response, and whether the request body was left unread.
-    async fn answer(
+    async fn respond(
         &self,
         source: &Arc<Source>,
         request: Request<Incoming>,
@@ -205,31 +205,33 @@ impl<B: Backend> Ingress<B> {
                     headers: head.headers,
                     body,
                 });
-                let hold = Arc::new(share);
-                self.gateway.deliver(source, delivery, arrived, hold).await
+                let resource = Arc::new(share);
+                self.gateway
+                    .deliver(source, delivery, arrived, resource)
+                    .await
             }
-            Err(unread) => self.refuse_unread(&unread, source, &head, announced, (id, received_at)),
+            Err(unread) => self.reject_unread(&unread, source, &head, announced, (id, received_at)),
         };
         let label = outcome.label();
         let took = begun.elapsed();
-        source.metrics.ended(label);
-        self.gateway.telemetry.answered(took);
+        source.metrics.record_outcome(label);
+        self.gateway.telemetry.record_response_time(took);
         failpoint::here(failpoint::BEFORE_ANSWER);
-        let answer = match &source.state {
+        let response = match &source.state {
             Ok(ready) => outcome
-                .answer(Some(ready.plugin.manifest()))
+                .into_response(Some(ready.plugin.manifest()))
                 .asking_for(&ready.setup.options),
-            Err(_) => outcome.answer(None),
+            Err(_) => outcome.into_response(None),
         };
         if let Some(mut span) = span {
             span.set("hookgate.outcome", label.name());
-            span.set("http.response.status_code", i64::from(answer.status));
-            if answer.status >= 500 {
+            span.set("http.response.status_code", i64::from(response.status));
+            if response.status >= 500 {
                 span.fail(label.name());
             }
         }
-        tracing::debug!(target: LOG_TARGET, status = answer.status, ?took, "{}", label.name());
-        (answer, is_unread)
+        tracing::debug!(target: LOG_TARGET, status = response.status, ?took, "{}", label.name());
+        (response, is_unread)
     }
 
     /// Checks a request against the limits and reads its body. Returns the body and its share of the memory budget.
@@ -262,7 +264,7 @@ impl<B: Backend> Ingress<B> {
             .share(source_of(head.uri.path(), rest), &connection.memory);
         let mut share = share.ok_or(EarlyReject::TooMany)?;
         if !share.grow_to(size(head)) {
-            return Err(EarlyReject::NoRoom { read: 0 });
+            return Err(EarlyReject::BudgetExhausted { read: 0 });
         }
         let body = self.read(body, max_body, arrived, &mut share).await?;
         Ok((body, share))
@@ -271,7 +273,7 @@ impl<B: Backend> Ingress<B> {
 
 /// Starts the span of a delivery, if it is sampled. The sender's own trace is only linked, because anyone can send one.
 fn root_span(delivery: uuid::Uuid, source: &Source, head: &Parts, sender: Sender) -> Option<Span> {
-    let mut span = Trace::of(delivery)?.root("delivery")?;
+    let mut span = Trace::for_delivery(delivery)?.root("delivery")?;
     span.link(
         head.headers
             .get("traceparent")
@@ -340,19 +342,19 @@ impl<B: Backend> RequestHandler for Ingress<B> {
         let (source, rest) = match found {
             Ok(found) => found,
             Err(outcome) => {
-                self.refuse_unroutable(request, id, sender.address(), &outcome);
-                return closing(response(outcome.answer(None), id), version, has_body);
+                self.reject_unroutable(request, id, sender.address(), &outcome);
+                return closing(response(outcome.into_response(None), id), version, has_body);
             }
         };
-        let about = LogContext {
+        let context = LogContext {
             tenant: source.tenant.clone(),
             source: source.name.clone(),
             delivery: id,
             sender: Some(sender.address()),
         };
-        let answered = self.answer(&source, request, rest, (id, begun), (connection, sender));
-        let (answer, is_unread) = about.during(answered).await;
-        closing(response(answer, id), version, is_unread && has_body)
+        let answered = self.respond(&source, request, rest, (id, begun), (connection, sender));
+        let (reply, is_unread) = context.during(answered).await;
+        closing(response(reply, id), version, is_unread && has_body)
     }
 }
 
@@ -363,7 +365,7 @@ mod tests {
     #[test]
     fn routes_split_at_the_first_two_names_and_keep_the_rest() {
         let route =
-            |path| DeliveryPath::of(path).map(|route| (route.tenant, route.source, route.rest));
+            |path| DeliveryPath::parse(path).map(|route| (route.tenant, route.source, route.rest));
         assert_eq!(route("/in/acme/gh"), Some(("acme", "gh", "")));
         assert_eq!(route("/in/acme/gh/"), Some(("acme", "gh", "/")));
         assert_eq!(

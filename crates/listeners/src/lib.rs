@@ -143,12 +143,12 @@ pub async fn listen(address: SocketAddr, key: &'static str) -> Result<TcpListene
 
 /// Adds `Connection: close` to an HTTP/1 response if the request body was not fully read. The rest of the body could
 /// otherwise be mistaken for the next request. HTTP/2 does not need this, because its streams are separate.
-fn closing<B>(mut answer: Response<B>, version: Version, is_unread: bool) -> Response<B> {
+fn closing<B>(mut response: Response<B>, version: Version, is_unread: bool) -> Response<B> {
     if is_unread && version <= Version::HTTP_11 {
         let close = HeaderValue::from_static("close");
-        answer.headers_mut().insert(header::CONNECTION, close);
+        response.headers_mut().insert(header::CONNECTION, close);
     }
-    answer
+    response
 }
 
 /// Handles the requests of one listener.
@@ -194,7 +194,7 @@ pub async fn serve<H: RequestHandler>(
     telemetry: SharedTelemetry,
     stop: impl Future<Output = ()>,
 ) {
-    let most = limits.max_connections.min(Semaphore::MAX_PERMITS);
+    let max = limits.max_connections.min(Semaphore::MAX_PERMITS);
     let server = Arc::new(ConnectionServer {
         http1: http1(&limits),
         http2: http2(&limits, handler.max_waiting_streams()),
@@ -203,41 +203,41 @@ pub async fn serve<H: RequestHandler>(
         peers: Arc::new(PeerConnections::new(limits.max_connections_per_address)),
         telemetry,
         limits,
-        places: Arc::new(Semaphore::new(most)),
+        permits: Arc::new(Semaphore::new(max)),
         connections: Arc::default(),
     });
-    let (ending, ended) = watch::channel(());
+    let (shutdown_sender, shutdown) = watch::channel(());
     let mut stop = pin!(stop);
     loop {
         let accepted = async {
             let (stream, from) = listener.accept().await?;
-            let Some(of_peer) = server.admit(from) else {
+            let Some(peer_slot) = server.admit(from) else {
                 return Ok(None);
             };
-            let places = (of_peer, server.place().await);
-            Ok::<_, std::io::Error>(Some((stream, from, places)))
+            let permits = (peer_slot, server.acquire_slot().await);
+            Ok::<_, std::io::Error>(Some((stream, from, permits)))
         };
         let accepted = tokio::select! {
             accepted = accepted => accepted,
             () = &mut stop => break,
         };
         match accepted {
-            Ok(Some((stream, mut from, places))) => {
+            Ok(Some((stream, mut from, permits))) => {
                 let server = Arc::clone(&server);
                 let handler = Arc::clone(&handler);
-                let ended = ended.clone();
+                let shutdown = shutdown.clone();
                 let open = server.connections.open();
                 tokio::spawn(async move {
                     let telemetry = &server.telemetry;
                     telemetry.connections().inc();
                     let served =
-                        server.connection((stream, &mut from), &open.activity, handler, ended);
+                        server.connection((stream, &mut from), &open.activity, handler, shutdown);
                     if let Err(error) = served.await {
                         let read = open.activity.head_bytes();
-                        connection_log::tell(&*error, from, read, &server.limits, telemetry);
+                        connection_log::log_close(&*error, from, read, &server.limits, telemetry);
                     }
                     telemetry.connections().dec();
-                    drop((open, places));
+                    drop((open, permits));
                 });
             }
             Ok(None) => {}
@@ -248,9 +248,9 @@ pub async fn serve<H: RequestHandler>(
             }
         }
     }
-    drop((listener, ended));
-    let _ = ending.send(());
-    ending.closed().await;
+    drop((listener, shutdown));
+    let _ = shutdown_sender.send(());
+    shutdown_sender.closed().await;
 }
 
 fn http1(limits: &ConnectionLimits) -> http1::Builder {
@@ -294,7 +294,7 @@ struct ConnectionServer {
     peers: Arc<PeerConnections>,
     telemetry: SharedTelemetry,
     /// One permit for each allowed connection.
-    places: Arc<Semaphore>,
+    permits: Arc<Semaphore>,
     connections: Arc<ConnectionRegistry>,
 }
 
@@ -307,23 +307,23 @@ impl ConnectionServer {
         if self.proxies.ranges.contains(from.ip()) {
             return Some(PeerSlot::default());
         }
-        let slot = self.peers.place(from.ip());
+        let slot = self.peers.acquire_slot(from.ip());
         if slot.is_none() {
             self.telemetry.connection_refused();
-            connection_log::tell_crowded(from, &self.limits, &self.telemetry);
+            connection_log::report_crowded(from, &self.limits, &self.telemetry);
         }
         slot
     }
 
     /// Waits for a connection permit. If none is free, closes the connections that have been idle longest.
-    async fn place(&self) -> OwnedSemaphorePermit {
+    async fn acquire_slot(&self) -> OwnedSemaphorePermit {
         loop {
-            if let Ok(free) = Arc::clone(&self.places).try_acquire_owned() {
+            if let Ok(free) = Arc::clone(&self.permits).try_acquire_owned() {
                 return free;
             }
             self.connections.make_room();
             // Retry after a short wait, because more connections may have become idle by then.
-            let _ = timeout(Duration::from_millis(50), self.places.acquire()).await;
+            let _ = timeout(Duration::from_millis(50), self.permits.acquire()).await;
         }
     }
 
@@ -333,7 +333,7 @@ impl ConnectionServer {
         (mut stream, from): (TcpStream, &mut SocketAddr),
         activity: &Arc<ConnectionActivity>,
         handler: Arc<H>,
-        mut ended: watch::Receiver<()>,
+        mut shutdown: watch::Receiver<()>,
     ) -> Result<(), ConnectionError> {
         let header_timeout = self.limits.header_timeout;
         // A response is one small write, so Nagle's algorithm would only delay it.
@@ -343,7 +343,7 @@ impl ConnectionServer {
         if is_trusted && self.proxies.proxy_protocol {
             let client = tokio::select! {
                 read = timeout(header_timeout, proxy_protocol::read(&mut stream)) => read.unwrap_or(Err(ProxyHeaderError::Incomplete))?,
-                _ = ended.changed() => return Ok(()),
+                _ = shutdown.changed() => return Ok(()),
             };
             // A TCP load balancer passes on whatever forwarding headers its client sends.
             is_trusted = client.is_some_and(|client| self.proxies.ranges.contains(client.ip()));
@@ -358,23 +358,24 @@ impl ConnectionServer {
             let mut first = [0];
             tokio::select! {
                 begun = stream.peek(&mut first) => { begun?; }
-                _ = self.over(activity) => return Ok(()),
-                _ = ended.changed() => return Ok(()),
+                _ = self.wait_for_close(activity) => return Ok(()),
+                _ = shutdown.changed() => return Ok(()),
             }
             let is_http2 = timeout(header_timeout, begins_http2(&stream)).await??;
             return self
-                .requests((stream, peer), activity, is_http2, handler, ended)
+                .requests((stream, peer), activity, is_http2, handler, shutdown)
                 .await;
         };
-        let asks = handler.needs_client_certificates();
+        let requests_certificate = handler.needs_client_certificates();
         // Boxed because the TLS state is large, and plaintext connections should not pay for it.
-        let accepting = Box::pin(tls.accept(stream, asks));
+        let accepting = Box::pin(tls.accept(stream, requests_certificate));
         let Some(stream) = timeout(header_timeout, accepting).await?? else {
             return Ok(());
         };
-        peer.certificates = asks.then(|| ClientChain::of(stream.get_ref().1));
+        peer.certificates =
+            requests_certificate.then(|| ClientChain::from_connection(stream.get_ref().1));
         let is_http2 = stream.get_ref().1.alpn_protocol() == Some(b"h2");
-        Box::pin(self.requests((stream, peer), activity, is_http2, handler, ended)).await
+        Box::pin(self.requests((stream, peer), activity, is_http2, handler, shutdown)).await
     }
 
     async fn requests<H: RequestHandler>(
@@ -386,21 +387,21 @@ impl ConnectionServer {
         activity: &Arc<ConnectionActivity>,
         is_http2: bool,
         handler: Arc<H>,
-        ended: watch::Receiver<()>,
+        shutdown: watch::Receiver<()>,
     ) -> Result<(), ConnectionError> {
-        activity.rests();
+        activity.reset_idle_timer();
         let peer = Arc::new(peer);
         let running = Arc::clone(activity);
         let info = Arc::clone(&peer);
         let service = service_fn(move |request: Request<Incoming>| {
             let handler = Arc::clone(&handler);
             let peer = Arc::clone(&peer);
-            let at_work = running.begins();
+            let in_flight = running.begin_request();
             // hyper reserves room for this future in each connection, also while it is idle.
             Box::pin(async move {
                 let mut response = handler.handle(request, &peer).await;
                 if let Some(streamed) = response.extensions_mut().remove::<StreamedResponse>() {
-                    streamed.hold(at_work);
+                    streamed.attach_request(in_flight);
                 }
                 Ok::<_, Infallible>(response)
             })
@@ -408,19 +409,20 @@ impl ConnectionServer {
         if is_http2 {
             let mut connection =
                 Box::pin(self.http2.serve_connection(TokioIo::new(stream), service));
-            self.keep(connection.as_mut(), &info, activity, ended).await
+            self.keep(connection.as_mut(), &info, activity, shutdown)
+                .await
         } else {
             let stream = TokioIo::new(WatchedStream::new(stream, Arc::clone(activity)));
             let connection = pin!(self.http1.serve_connection(stream, service));
-            self.keep(connection, &info, activity, ended).await
+            self.keep(connection, &info, activity, shutdown).await
         }
     }
 
     /// Resolves when the connection should be closed, and returns the reason.
-    async fn over(&self, activity: &ConnectionActivity) -> CloseReason {
+    async fn wait_for_close(&self, activity: &ConnectionActivity) -> CloseReason {
         let limits = &self.limits;
         activity
-            .over(limits.idle_timeout, limits.header_timeout)
+            .wait_for_close(limits.idle_timeout, limits.header_timeout)
             .await
     }
 
@@ -430,25 +432,25 @@ impl ConnectionServer {
         mut connection: Pin<&mut C>,
         info: &ConnectionInfo,
         activity: &ConnectionActivity,
-        mut ended: watch::Receiver<()>,
+        mut shutdown: watch::Receiver<()>,
     ) -> Result<(), ConnectionError> {
         let header_timeout = self.limits.header_timeout;
-        let over = tokio::select! {
-            over = connection.as_mut() => return Ok(over?),
-            over = self.over(activity) => over,
-            _ = ended.changed() => CloseReason::Idle,
+        let reason = tokio::select! {
+            reason = connection.as_mut() => return Ok(reason?),
+            reason = self.wait_for_close(activity) => reason,
+            _ = shutdown.changed() => CloseReason::Idle,
             () = info.close.notified() => CloseReason::Idle,
         };
-        if over == CloseReason::SlowHead {
+        if reason == CloseReason::SlowHead {
             return Err(connection_log::HeaderTimeout.into());
         }
         connection.as_mut().graceful_shutdown();
-        activity.rests();
+        activity.reset_idle_timer();
         // Let requests in flight finish. A responsive client then closes the connection immediately, and any other
         // client times out.
         tokio::select! {
-            over = connection => Ok(over?),
-            _ = activity.over(header_timeout, header_timeout) => Ok(()),
+            reason = connection => Ok(reason?),
+            _ = activity.wait_for_close(header_timeout, header_timeout) => Ok(()),
         }
     }
 }

@@ -10,7 +10,7 @@ use dashmap::DashMap;
 /// Counts the open connections of each IP address.
 #[derive(Debug)]
 pub(super) struct PeerConnections {
-    most: usize,
+    max_per_address: usize,
     open: DashMap<IpAddr, usize>,
 }
 
@@ -19,20 +19,23 @@ pub(super) struct PeerConnections {
 pub(super) struct PeerSlot(Option<(Arc<PeerConnections>, IpAddr)>);
 
 impl PeerConnections {
-    /// Creates a counter that allows `most` connections per address. 0 disables the limit.
-    pub fn new(most: usize) -> Self {
+    /// Creates a counter that allows `max_per_address` connections per address. 0 disables the limit.
+    pub fn new(max_per_address: usize) -> Self {
         let open = DashMap::new();
-        Self { most, open }
+        Self {
+            max_per_address,
+            open,
+        }
     }
 
     /// Counts a new connection from `address`. Returns `None` if the address has reached its limit.
-    pub fn place(self: &Arc<Self>, address: IpAddr) -> Option<PeerSlot> {
-        if self.most == 0 {
+    pub fn acquire_slot(self: &Arc<Self>, address: IpAddr) -> Option<PeerSlot> {
+        if self.max_per_address == 0 {
             return Some(PeerSlot(None));
         }
         let address = network(address);
         let mut open = self.open.entry(address).or_default();
-        if *open >= self.most {
+        if *open >= self.max_per_address {
             return None;
         }
         *open += 1;
@@ -67,35 +70,35 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_address_has_as_many_places_as_it_may_and_no_more() {
+    fn an_address_gets_slots_only_up_to_its_limit() {
         let peers = Arc::new(PeerConnections::new(2));
-        let place = |address: &str| peers.place(address.parse().unwrap());
-        let held = [
-            place("10.0.0.1").unwrap(),
-            place("::ffff:10.0.0.1").unwrap(),
+        let acquire = |address: &str| peers.acquire_slot(address.parse().unwrap());
+        let slots = [
+            acquire("10.0.0.1").unwrap(),
+            acquire("::ffff:10.0.0.1").unwrap(),
         ];
-        assert!(place("10.0.0.1").is_none());
-        assert!(place("10.0.0.2").is_some());
-        drop(held);
-        assert!(place("10.0.0.1").is_some());
+        assert!(acquire("10.0.0.1").is_none());
+        assert!(acquire("10.0.0.2").is_some());
+        drop(slots);
+        assert!(acquire("10.0.0.1").is_some());
         assert!(peers.open.is_empty());
     }
 
     #[test]
     fn a_network_of_ipv6_is_one_address() {
         let peers = Arc::new(PeerConnections::new(1));
-        let place = |address: &str| peers.place(address.parse().unwrap());
-        let _held = place("2001:db8:1:2::1").unwrap();
-        assert!(place("2001:db8:1:2:ffff::9").is_none());
-        assert!(place("2001:db8:1:3::1").is_some());
+        let acquire = |address: &str| peers.acquire_slot(address.parse().unwrap());
+        let _guard = acquire("2001:db8:1:2::1").unwrap();
+        assert!(acquire("2001:db8:1:2:ffff::9").is_none());
+        assert!(acquire("2001:db8:1:3::1").is_some());
     }
 
     #[test]
-    fn no_limit_counts_nobody() {
+    fn connections_are_not_tracked_without_a_limit() {
         let peers = Arc::new(PeerConnections::new(0));
-        let place = || peers.place("10.0.0.1".parse().unwrap());
-        let held: Vec<_> = (0..5000).map(|_| place()).collect();
-        assert!(held.iter().all(Option::is_some));
+        let acquire = || peers.acquire_slot("10.0.0.1".parse().unwrap());
+        let slots: Vec<_> = (0..5000).map(|_| acquire()).collect();
+        assert!(slots.iter().all(Option::is_some));
         assert!(peers.open.is_empty());
     }
 }

@@ -10,11 +10,11 @@ use arc_swap::{ArcSwap, ArcSwapOption};
 #[derive(Debug, Default)]
 pub struct Readiness {
     wanted: AtomicBool,
-    troubles: ArcSwap<HealthProblems>,
+    problems: ArcSwap<HealthProblems>,
     refresh: ArcSwap<HealthProblems>,
     control: ArcSwap<HealthProblems>,
     parking_loss: ArcSwapOption<String>,
-    refused: ArcSwapOption<String>,
+    reload_error: ArcSwapOption<String>,
 }
 
 /// A list of current problems to report to the operator.
@@ -23,7 +23,7 @@ pub struct HealthProblems {
     /// One message for each problem.
     pub all: Vec<String>,
     /// Whether the problems make this gateway not ready, so that deliveries should go to another gateway.
-    pub is_grave: bool,
+    pub is_severe: bool,
 }
 
 impl Readiness {
@@ -33,32 +33,32 @@ impl Readiness {
     }
 
     /// Replaces the list of problems with the backends and their clocks.
-    pub fn trouble(&self, troubles: HealthProblems) {
-        self.troubles.store(Arc::new(troubles));
+    pub fn set_problems(&self, problems: HealthProblems) {
+        self.problems.store(Arc::new(problems));
     }
 
     /// Returns the problems with the backends and their clocks.
-    pub fn troubles(&self) -> Arc<HealthProblems> {
-        self.troubles.load_full()
+    pub fn problems(&self) -> Arc<HealthProblems> {
+        self.problems.load_full()
     }
 
     /// Replaces the list of problems with refreshing the configuration or secrets from AWS.
-    pub fn refresh_trouble(&self, troubles: HealthProblems) {
-        self.refresh.store(Arc::new(troubles));
+    pub fn set_refresh_problems(&self, problems: HealthProblems) {
+        self.refresh.store(Arc::new(problems));
     }
 
     /// Returns the problems with refreshing the configuration or secrets from AWS.
-    pub fn refresh_troubles(&self) -> Arc<HealthProblems> {
+    pub fn refresh_problems(&self) -> Arc<HealthProblems> {
         self.refresh.load_full()
     }
 
     /// Replaces the list of problems with the control store.
-    pub fn control_trouble(&self, troubles: HealthProblems) {
-        self.control.store(Arc::new(troubles));
+    pub fn set_control_problems(&self, problems: HealthProblems) {
+        self.control.store(Arc::new(problems));
     }
 
     /// Returns the problems with the control store.
-    pub fn control_troubles(&self) -> Arc<HealthProblems> {
+    pub fn control_problems(&self) -> Arc<HealthProblems> {
         self.control.load_full()
     }
 
@@ -73,20 +73,20 @@ impl Readiness {
     }
 
     /// Sets the reason why the latest configuration change was rejected, or clears it with `None`.
-    pub fn refuse(&self, why: Option<String>) {
-        self.refused.store(why.map(Arc::new));
+    pub fn set_reload_error(&self, reason: Option<String>) {
+        self.reload_error.store(reason.map(Arc::new));
     }
 
     /// Returns the reason why the latest configuration change was rejected, if it was.
-    pub fn refused(&self) -> Option<Arc<String>> {
-        self.refused.load_full()
+    pub fn reload_error(&self) -> Option<Arc<String>> {
+        self.reload_error.load_full()
     }
 
     /// Returns whether the gateway is ready: it is serving and has no problem that affects readiness.
     pub fn get(&self) -> bool {
-        let is_grave = self.troubles.load().is_grave
-            || self.refresh.load().is_grave
-            || self.control.load().is_grave;
-        self.wanted.load(Ordering::SeqCst) && !is_grave
+        let is_severe = self.problems.load().is_severe
+            || self.refresh.load().is_severe
+            || self.control.load().is_severe;
+        self.wanted.load(Ordering::SeqCst) && !is_severe
     }
 }

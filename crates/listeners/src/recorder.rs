@@ -23,10 +23,10 @@ use super::response_body::{ResponseBody, response};
 use super::{ConnectionInfo, ConnectionLimits, RequestHandler, closing};
 
 /// The maximum number of requests held in memory. Further requests wait.
-const AT_ONCE: usize = 32;
+const MAX_BUFFERED_REQUESTS: usize = 32;
 
 /// The hop-by-hop headers, which apply to a single connection and are not forwarded.
-const OF_CONNECTION: [HeaderName; 7] = [
+const HOP_BY_HOP_HEADERS: [HeaderName; 7] = [
     header::CONNECTION,
     header::EXPECT,
     header::TE,
@@ -65,7 +65,7 @@ pub enum RecorderEvent {
 pub struct Recorder {
     to: Endpoint,
     limits: ConnectionLimits,
-    places: Arc<Semaphore>,
+    permits: Arc<Semaphore>,
     seen: mpsc::Sender<RecorderEvent>,
 }
 
@@ -73,12 +73,12 @@ impl Recorder {
     /// Creates a recorder that forwards to the gateway at `to`. Also returns the receiver of the recorder's
     /// notifications.
     pub fn new(to: Endpoint, limits: ConnectionLimits) -> (Self, mpsc::Receiver<RecorderEvent>) {
-        let (seen, shown) = mpsc::channel(AT_ONCE);
-        let places = Arc::new(Semaphore::new(AT_ONCE));
+        let (seen, shown) = mpsc::channel(MAX_BUFFERED_REQUESTS);
+        let permits = Arc::new(Semaphore::new(MAX_BUFFERED_REQUESTS));
         let recorder = Self {
             to,
             limits,
-            places,
+            permits,
             seen,
         };
         (recorder, shown)
@@ -97,7 +97,7 @@ impl Recorder {
         self: Arc<Self>,
         head: Parts,
         body: Bytes,
-        _place: Option<OwnedSemaphorePermit>,
+        _permit: Option<OwnedSemaphorePermit>,
     ) -> Option<Response<ResponseBody>> {
         let received_at = SystemClock.wall_ms();
         let target = head.uri.path_and_query().map_or("/", |it| it.as_str());
@@ -108,11 +108,11 @@ impl Recorder {
             headers.entry(header::HOST).or_insert(host);
         }
         let reply = client::deliver(&self.to, &head.method, target, &headers, body.clone()).await;
-        let answer = reply.as_ref().ok().map(|reply| {
-            let mut answer = Response::new(reply.body.clone().into());
-            *answer.status_mut() = reply.status;
-            *answer.headers_mut() = end_to_end(reply.headers.clone());
-            answer
+        let response = reply.as_ref().ok().map(|reply| {
+            let mut response = Response::new(reply.body.clone().into());
+            *response.status_mut() = reply.status;
+            *response.headers_mut() = end_to_end(reply.headers.clone());
+            response
         });
         let exchange = Exchange {
             received_at,
@@ -128,12 +128,12 @@ impl Recorder {
             .send(RecorderEvent::Passed(exchange.into(), done))
             .await;
         let _ = shown.await;
-        answer
+        response
     }
 }
 
 fn end_to_end(mut headers: HeaderMap) -> HeaderMap {
-    for name in OF_CONNECTION {
+    for name in HOP_BY_HOP_HEADERS {
         headers.remove(name);
     }
     headers
@@ -147,23 +147,23 @@ impl RequestHandler for Recorder {
         request: Request<Incoming>,
         _: &ConnectionInfo,
     ) -> Response<ResponseBody> {
-        let own = |outcome: Outcome| response(outcome.answer(None), uuid::Uuid::nil());
-        let place = Arc::clone(&self.places).acquire_owned().await.ok();
+        let local_response =
+            |outcome: Outcome| response(outcome.into_response(None), uuid::Uuid::nil());
+        let permit = Arc::clone(&self.permits).acquire_owned().await.ok();
         let (head, body) = request.into_parts();
         let body = match self.read(body).await {
             Ok(body) => body,
             Err(outcome) => {
-                let answer = own(outcome);
-                let unread =
-                    RecorderEvent::Unread(head.uri.path().into(), answer.status().as_u16());
+                let reply = local_response(outcome);
+                let unread = RecorderEvent::Unread(head.uri.path().into(), reply.status().as_u16());
                 let _ = self.seen.send(unread).await;
-                return closing(answer, head.version, true);
+                return closing(reply, head.version, true);
             }
         };
         // Forward in a separate task, so that a request that reached the gateway is recorded even if the client
         // disconnects.
-        let passed = tokio::spawn(Arc::clone(self).pass(head, body, place)).await;
-        let answer = passed.ok().flatten();
-        answer.unwrap_or_else(|| own(Outcome::Unavailable))
+        let passed = tokio::spawn(Arc::clone(self).pass(head, body, permit)).await;
+        let reply = passed.ok().flatten();
+        reply.unwrap_or_else(|| local_response(Outcome::Unavailable))
     }
 }

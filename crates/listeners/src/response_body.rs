@@ -11,18 +11,18 @@ pub use torn::ResponseBody;
 
 /// Builds the response to a delivery. The headers were validated when they were created. If one is invalid
 /// nevertheless, the response has only the status, without headers or body.
-pub(super) fn response(answer: HttpResponse, delivery: uuid::Uuid) -> Response<ResponseBody> {
-    let mut builder = Response::builder().status(answer.status);
+pub(super) fn response(response: HttpResponse, delivery: uuid::Uuid) -> Response<ResponseBody> {
+    let mut builder = Response::builder().status(response.status);
     if !delivery.is_nil() {
         builder = builder.header("hookgate-delivery", delivery.to_string());
     }
-    for (name, value) in answer.headers {
+    for (name, value) in response.headers {
         builder = builder.header(name, value);
     }
-    let body = ResponseBody::from(answer.body);
+    let body = ResponseBody::from(response.body);
     builder.body(body).unwrap_or_else(|_| {
         let mut plain = Response::new(ResponseBody::from(bytes::Bytes::new()));
-        *plain.status_mut() = http::StatusCode::from_u16(answer.status).unwrap_or_default();
+        *plain.status_mut() = http::StatusCode::from_u16(response.status).unwrap_or_default();
         plain
     })
 }

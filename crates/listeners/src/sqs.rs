@@ -50,7 +50,7 @@ const BODY: Duration = Duration::from_secs(10);
 
 /// The maximum number of bodies that are read and verified concurrently. Together with [`MAX_BODY`], this limits the
 /// memory used by unauthenticated requests to 16 MiB.
-const AT_ONCE: usize = 64;
+const MAX_BUFFERED_REQUESTS: usize = 64;
 
 /// The prefix of the operation name in the `x-amz-target` header.
 const TARGET: &str = "AmazonSQS.";
@@ -87,7 +87,7 @@ impl<C: Consume> SqsHandler<C> {
             clock,
             scheme: if is_tls { "https" } else { "http" },
             telemetry,
-            reading: Semaphore::new(AT_ONCE),
+            reading: Semaphore::new(MAX_BUFFERED_REQUESTS),
             stop: CancellationToken::new(),
         }
     }
@@ -114,9 +114,9 @@ impl<C: Consume> SqsHandler<C> {
 
     async fn get_object(&self, head: &Parts) -> Response<Full<Bytes>> {
         let verified = signature::verify(head, b"", &self.keys.load(), self.clock.wall_ms());
-        if let Err(refusal) = verified {
-            self.telemetry.consumer_request("unknown", refusal.code);
-            return s3_error(StatusCode::FORBIDDEN, refusal.code, &refusal.message);
+        if let Err(error) = verified {
+            self.telemetry.consumer_request("unknown", error.code);
+            return s3_error(StatusCode::FORBIDDEN, error.code, &error.message);
         }
         // A client that downloads in parts would take the whole object for each of them.
         if head.headers.contains_key(header::RANGE) {
@@ -131,13 +131,10 @@ impl<C: Consume> SqsHandler<C> {
             .await
     }
 
-    async fn answer(&self, head: Parts, body: Incoming) -> Result<Value, SqsError> {
-        let (body, signer) = self
-            .authenticate(&head, body)
-            .await
-            .inspect_err(|refusal| {
-                self.telemetry.consumer_request("unknown", refusal.code);
-            })?;
+    async fn respond(&self, head: Parts, body: Incoming) -> Result<Value, SqsError> {
+        let (body, signer) = self.authenticate(&head, body).await.inspect_err(|error| {
+            self.telemetry.consumer_request("unknown", error.code);
+        })?;
         let target = head.headers.get("x-amz-target");
         let target = target.and_then(|target| target.to_str().ok()?.strip_prefix(TARGET));
         let operation = target.filter(|_| head.method == Method::POST);
@@ -150,14 +147,12 @@ impl<C: Consume> SqsHandler<C> {
             telemetry: &self.telemetry,
             stop: &self.stop,
         };
-        let answer = call.answer(operation, &body).await;
-        error::log_outage(&self.outage, operation, &answer);
-        let code = answer
-            .as_ref()
-            .map_or_else(|refusal| refusal.code, |_| "ok");
+        let response = call.respond(operation, &body).await;
+        error::log_outage(&self.outage, operation, &response);
+        let code = response.as_ref().map_or_else(|error| error.code, |_| "ok");
         self.telemetry
-            .consumer_request(operations::known(operation), code);
-        answer
+            .consumer_request(operations::operation_label(operation), code);
+        response
     }
 }
 
@@ -172,15 +167,15 @@ async fn read(body: Incoming) -> Result<Bytes, SqsError> {
 
 /// Builds an AWS JSON 1.0 response with a new request id.
 fn json(body: &Value) -> Response<Full<Bytes>> {
-    let mut answer = Response::new(Full::from(body.to_string()));
-    let headers = answer.headers_mut();
+    let mut response = Response::new(Full::from(body.to_string()));
+    let headers = response.headers_mut();
     let json = HeaderValue::from_static("application/x-amz-json-1.0");
     headers.insert(header::CONTENT_TYPE, json);
     let id = uuid::Uuid::new_v4().to_string();
     if let Ok(id) = HeaderValue::from_str(&id) {
         headers.insert("x-amzn-requestid", id);
     }
-    answer
+    response
 }
 
 impl<C: Consume> RequestHandler for SqsHandler<C> {
@@ -201,11 +196,11 @@ impl<C: Consume> RequestHandler for SqsHandler<C> {
         }
         let version = head.version;
         let reads_xml = query_protocol::is_used_by(&head);
-        match self.answer(head, body).await {
-            Ok(answer) => json(&answer),
+        match self.respond(head, body).await {
+            Ok(response) => json(&response),
             // After an error, the request body may be unread.
-            Err(refusal) if reads_xml => closing(refusal.xml_answer(), version, true),
-            Err(refusal) => closing(refusal.answer(), version, true),
+            Err(error) if reads_xml => closing(error.xml_response(), version, true),
+            Err(error) => closing(error.to_response(), version, true),
         }
     }
 }

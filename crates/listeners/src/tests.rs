@@ -61,7 +61,7 @@ async fn rig_on<B: Backend>(
     let backend = backend(&clock);
     let gateway = Gateway::new(backend, clock, Arc::clone(&telemetry), Timing::default());
     // The plugin accepts every delivery. It returns no event id, so events are identified by their content.
-    let plugin = Arc::new(FakePlugin::of(
+    let plugin = Arc::new(FakePlugin::with_manifest(
         r#"{"v":1,"name":"noting","version":"1"}"#,
         Ok(Verdict::Accept(Event::default())),
     ));
@@ -136,33 +136,33 @@ impl<B: Backend> TestServer<B> {
     }
 
     fn last(&self) -> Arc<Delivery> {
-        self.plugin.asked().pop().unwrap().0
+        self.plugin.calls().pop().unwrap().0
     }
 }
 
 /// Reads until the connection closes. A reset also counts, which happens if the gateway leaves request data unread.
 async fn read_all(stream: &mut TcpStream) -> String {
-    let mut answer = Vec::new();
-    let _ = stream.read_to_end(&mut answer).await;
-    String::from_utf8_lossy(&answer).into_owned()
+    let mut response = Vec::new();
+    let _ = stream.read_to_end(&mut response).await;
+    String::from_utf8_lossy(&response).into_owned()
 }
 
-fn status(answer: &str) -> &str {
-    answer.split(' ').nth(1).unwrap_or("none")
+fn status(response: &str) -> &str {
+    response.split(' ').nth(1).unwrap_or("none")
 }
 
-fn content(answer: &str) -> &str {
-    answer.split_once("\r\n\r\n").map_or("", |(_, body)| body)
+fn content(response: &str) -> &str {
+    response.split_once("\r\n\r\n").map_or("", |(_, body)| body)
 }
 
 #[tokio::test]
 async fn a_body_reaches_the_plugin_and_the_queue_as_it_was_sent() {
     let rig = rig(limits()).await;
     let body = b"{\"a\": 100.50, \"b\":\"\xff\xfe \\u00e9\"}\r\n";
-    let answer = rig
+    let response = rig
         .request("POST /in/t/s/x%2Fy/?q=%41+b HTTP/1.1", body)
         .await;
-    assert_eq!(status(&answer), "202", "{answer}");
+    assert_eq!(status(&response), "202", "{response}");
     let delivery = rig.last();
     assert_eq!(&delivery.body[..], body);
     assert_eq!(
@@ -173,9 +173,11 @@ async fn a_body_reaches_the_plugin_and_the_queue_as_it_was_sent() {
         delivery.external_url("https://h/p"),
         "https://h/p/x%2Fy/?q=%41+b"
     );
-    let held = rig.gateway.backend.browse().unwrap().list(0, 1).unwrap();
+    let stored = rig.gateway.backend.browse().unwrap().list(0, 1).unwrap();
     assert_eq!(
-        data_encoding::BASE64.decode(&held[0].message.body).unwrap(),
+        data_encoding::BASE64
+            .decode(&stored[0].message.body)
+            .unwrap(),
         body
     );
 }
@@ -184,25 +186,25 @@ async fn a_body_reaches_the_plugin_and_the_queue_as_it_was_sent() {
 async fn a_chunked_body_is_put_together_and_cut_at_the_limit() {
     let rig = rig(limits()).await;
     let head = "POST /in/t/s HTTP/1.1\r\ntransfer-encoding: chunked";
-    let answer = rig.request(head, b"3\r\nabc\r\n2\r\nde\r\n0\r\n\r\n").await;
+    let response = rig.request(head, b"3\r\nabc\r\n2\r\nde\r\n0\r\n\r\n").await;
     assert_eq!(
-        (status(&answer), &rig.last().body[..]),
+        (status(&response), &rig.last().body[..]),
         ("202", b"abcde".as_slice())
     );
     let chunk = [b"800\r\n".as_slice(), &[b'x'; 0x800], b"\r\n"].concat();
-    let fits = [chunk.repeat(2), b"0\r\n\r\n".to_vec()].concat();
-    assert_eq!(status(&rig.request(head, &fits).await), "202");
-    let over = [chunk.repeat(2), b"1\r\nx\r\n0\r\n\r\n".to_vec()].concat();
-    let answer = rig.request(head, &over).await;
+    let at_limit = [chunk.repeat(2), b"0\r\n\r\n".to_vec()].concat();
+    assert_eq!(status(&rig.request(head, &at_limit).await), "202");
+    let over_limit = [chunk.repeat(2), b"1\r\nx\r\n0\r\n\r\n".to_vec()].concat();
+    let response = rig.request(head, &over_limit).await;
     assert_eq!(
-        (status(&answer), content(&answer)),
+        (status(&response), content(&response)),
         ("413", r#"{"error":"too large"}"#)
     );
     assert_eq!(rig.messages(), 2);
 }
 
 #[tokio::test]
-async fn an_announced_body_above_the_limit_is_refused_before_it_is_read() {
+async fn an_announced_body_above_the_limit_is_rejected_before_it_is_read() {
     let rig = rig(limits()).await;
     let head =
         b"POST /in/t/s HTTP/1.1\r\nhost: x\r\nconnection: close\r\ncontent-length: 4097\r\n\r\n";
@@ -219,7 +221,7 @@ async fn a_body_that_ends_early_or_never_comes_is_never_accepted() {
     stream.write_all(head).await.unwrap();
     stream.shutdown().await.unwrap();
     read_all(&mut stream).await;
-    assert!(rig.plugin.asked().is_empty());
+    assert!(rig.plugin.calls().is_empty());
     assert_eq!(rig.messages(), 0);
 }
 
@@ -230,61 +232,61 @@ async fn any_number_of_connections_may_be_allowed() {
         ..limits()
     };
     let rig = rig(unlimited).await;
-    let answer = rig.request("POST /in/t/s HTTP/1.1", b"{}").await;
-    assert_eq!(status(&answer), "202", "{answer}");
+    let response = rig.request("POST /in/t/s HTTP/1.1", b"{}").await;
+    assert_eq!(status(&response), "202", "{response}");
 }
 
 #[tokio::test]
 async fn a_head_that_never_ends_closes_the_connection() {
     let rig = rig(limits()).await;
-    let answer = rig
+    let response = rig
         .exchange(b"POST /in/t/s HTTP/1.1\r\nhost: x\r\nx-slow: ")
         .await;
-    assert!(!answer.contains("202"), "{answer}");
+    assert!(!response.contains("202"), "{response}");
 }
 
 #[tokio::test]
-async fn heads_above_the_limits_are_told_so() {
+async fn oversized_request_heads_get_an_error_response() {
     let rig = rig(limits()).await;
     let large = format!("POST /in/t/s HTTP/1.1\r\nx-large: {}", "x".repeat(9000));
     assert_eq!(status(&rig.request(&large, b"{}").await), "431");
     let many: String = (0..21).map(|n| format!("\r\nx-{n}: 1")).collect();
     let many = format!("POST /in/t/s HTTP/1.1{many}");
     assert_eq!(status(&rig.request(&many, b"{}").await), "431");
-    assert!(rig.plugin.asked().is_empty());
+    assert!(rig.plugin.calls().is_empty());
 }
 
 #[tokio::test]
-async fn unknown_tenants_and_sources_cannot_be_told_apart() {
+async fn unknown_tenants_and_sources_cannot_be_distinguished() {
     let rig = rig(limits()).await;
     let mut answers = Vec::new();
     for path in ["/in/t/other", "/in/other/s", "/in/t", "/", "/in/T/s"] {
-        let answer = rig.request(&format!("POST {path} HTTP/1.1"), b"{}").await;
-        assert_eq!(status(&answer), "404", "{path}");
-        answers.push(content(&answer).to_owned());
+        let response = rig.request(&format!("POST {path} HTTP/1.1"), b"{}").await;
+        assert_eq!(status(&response), "404", "{path}");
+        answers.push(content(&response).to_owned());
     }
     answers.dedup();
     assert_eq!(answers, [r#"{"error":"no such source"}"#]);
 }
 
 #[tokio::test]
-async fn methods_that_providers_use_reach_the_plugin_and_others_are_refused() {
+async fn methods_that_providers_use_reach_the_plugin_and_others_are_rejected() {
     let rig = rig(limits()).await;
     for method in ["GET", "HEAD", "OPTIONS", "POST", "PUT", "PATCH"] {
-        let answer = rig
+        let response = rig
             .request(&format!("{method} /in/t/s?m={method} HTTP/1.1"), b"")
             .await;
         assert!(
-            ["202", "200"].contains(&status(&answer)),
-            "{method}: {answer}"
+            ["202", "200"].contains(&status(&response)),
+            "{method}: {response}"
         );
         assert_eq!(rig.last().method.as_str(), method);
     }
-    let answer = rig.request("DELETE /in/t/s HTTP/1.1", b"{}").await;
-    assert_eq!(status(&answer), "405");
+    let response = rig.request("DELETE /in/t/s HTTP/1.1", b"{}").await;
+    assert_eq!(status(&response), "405");
     assert!(
-        answer.contains("allow: POST, PUT, PATCH, GET, HEAD, OPTIONS"),
-        "{answer}"
+        response.contains("allow: POST, PUT, PATCH, GET, HEAD, OPTIONS"),
+        "{response}"
     );
 }
 
@@ -311,7 +313,7 @@ async fn headers_are_seen_whatever_their_case_and_with_all_their_values() {
 }
 
 #[tokio::test]
-async fn a_port_that_is_taken_is_told_with_a_hint() {
+async fn a_port_that_is_taken_is_reported_with_a_hint() {
     let rig = rig(limits()).await;
     let refused = listen(rig.address, "server.listen")
         .await
@@ -421,14 +423,14 @@ fn reference(path: std::path::PathBuf) -> SecretRef {
 /// Writes a certificate and key for `localhost`. Returns their paths and a client configuration that trusts the
 /// certificate.
 fn certificate(directory: &std::path::Path) -> (PemFiles, rustls::ClientConfig) {
-    let made = rcgen::generate_simple_self_signed(["localhost".to_owned()]).unwrap();
+    let generated = rcgen::generate_simple_self_signed(["localhost".to_owned()]).unwrap();
     let files = PemFiles {
         certificate: directory.join("certificate.pem"),
         key: directory.join("key.pem"),
     };
-    std::fs::write(&files.certificate, made.cert.pem()).unwrap();
-    std::fs::write(&files.key, made.signing_key.serialize_pem()).unwrap();
-    let roots = hookgate_net::tls::roots([made.cert.der().clone()]);
+    std::fs::write(&files.certificate, generated.cert.pem()).unwrap();
+    std::fs::write(&files.key, generated.signing_key.serialize_pem()).unwrap();
+    let roots = hookgate_net::tls::roots([generated.cert.der().clone()]);
     (files, hookgate_net::tls::client_config(roots))
 }
 
@@ -456,9 +458,9 @@ async fn tls_serves_http2_or_http1_as_the_client_asks() {
         }
         let request = b"POST /in/t/s HTTP/1.1\r\nhost: x\r\ncontent-length: 2\r\n\r\n{}";
         stream.write_all(request).await.unwrap();
-        let mut answer = [0; 12];
-        stream.read_exact(&mut answer).await.unwrap();
-        assert_eq!(&answer, b"HTTP/1.1 202");
+        let mut response = [0; 12];
+        stream.read_exact(&mut response).await.unwrap();
+        assert_eq!(&response, b"HTTP/1.1 202");
     }
 }
 
@@ -471,17 +473,17 @@ async fn a_client_that_never_finishes_its_handshake_is_closed() {
         read_all(&mut TcpStream::connect(rig.address).await.unwrap()).await,
         ""
     );
-    let answer = rig
+    let response = rig
         .exchange(b"POST /in/t/s HTTP/1.1\r\nhost: x\r\n\r\n")
         .await;
     assert!(
-        !answer.contains("HTTP/1.1"),
-        "in clear on a TLS port: {answer}"
+        !response.contains("HTTP/1.1"),
+        "in clear on a TLS port: {response}"
     );
 }
 
 #[test]
-fn certificates_and_keys_that_are_of_no_use_are_told_apart() {
+fn certificates_and_keys_that_are_unusable_are_distinguished() {
     let directory = tempfile::tempdir().unwrap();
     let (files, _) = certificate(directory.path());
     let (other, _) = {

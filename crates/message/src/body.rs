@@ -54,7 +54,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_says_base64_and_is_not_is_an_error() {
+    fn invalid_base64_is_an_error() {
         assert_eq!(Encoding::Base64.decode(b"a?"), Err(NotBase64));
     }
 

@@ -159,7 +159,7 @@ pub struct Plugin<'a> {
 impl Context<'_> {
     /// Converts the context into one that owns its data and no longer borrows from the message.
     pub fn into_owned(self) -> Context<'static> {
-        let own = |text: Cow<'_, str>| Cow::Owned(text.into_owned());
+        let to_owned = |text: Cow<'_, str>| Cow::Owned(text.into_owned());
         let headers = self.headers.into_iter();
         Context {
             v: self.v,
@@ -167,21 +167,21 @@ impl Context<'_> {
             received_at: self.received_at,
             delivery: self.delivery,
             plugin: Plugin {
-                name: own(self.plugin.name),
-                version: own(self.plugin.version),
+                name: to_owned(self.plugin.name),
+                version: to_owned(self.plugin.version),
             },
             generation: self.generation,
-            effect: own(self.effect),
-            sequence: self.sequence.map(own),
-            id: self.id.map(own),
-            unsigned: self.unsigned.into_iter().map(own).collect(),
-            method: self.method.map(own),
-            path: own(self.path),
-            query: self.query.map(own),
+            effect: to_owned(self.effect),
+            sequence: self.sequence.map(to_owned),
+            id: self.id.map(to_owned),
+            unsigned: self.unsigned.into_iter().map(to_owned).collect(),
+            method: self.method.map(to_owned),
+            path: to_owned(self.path),
+            query: self.query.map(to_owned),
             headers: headers
-                .map(|(name, value)| (own(name), own(value)))
+                .map(|(name, value)| (to_owned(name), to_owned(value)))
                 .collect(),
-            flags: self.flags.into_iter().map(own).collect(),
+            flags: self.flags.into_iter().map(to_owned).collect(),
         }
     }
 

@@ -38,7 +38,7 @@ mod tests {
     const TEXT: &str = "ü\u{1b}[2J\u{9b}\u{7f}\u{202e}\r\n\t語";
 
     #[test]
-    fn only_what_a_terminal_would_act_on_is_escaped() {
+    fn only_terminal_control_characters_are_escaped() {
         let start = r"ü\u001b[2J\u009b\u007f\u202e\u000d";
         assert_eq!(line(TEXT), format!(r"{start}\u000a\u0009語"));
         assert_eq!(lines(TEXT), format!("{start}\n\t語"));

@@ -23,10 +23,10 @@ impl Name {
     pub fn new(text: &str) -> Option<Self> {
         let bytes = text.as_bytes();
         let lower = |b: &u8| b.is_ascii_lowercase() || b.is_ascii_digit();
-        let fits = (1..=63).contains(&bytes.len())
+        let matches = (1..=63).contains(&bytes.len())
             && lower(&bytes[0])
             && bytes.iter().all(|b| lower(b) || *b == b'-');
-        fits.then(|| Self(text.into()))
+        matches.then(|| Self(text.into()))
     }
 
     /// Returns the name as a string slice.
@@ -60,10 +60,10 @@ pub struct EventId(String);
 impl EventId {
     /// Validates `id`. Returns `None` if it is empty, is too long, or contains a character that is not allowed.
     pub fn new(id: &str) -> Option<Self> {
-        let fits = (1..=MAX_EVENT_ID).contains(&id.len())
+        let matches = (1..=MAX_EVENT_ID).contains(&id.len())
             && is_queue_text(id.as_bytes())
             && !id.chars().any(char::is_control);
-        fits.then(|| Self(id.to_owned()))
+        matches.then(|| Self(id.to_owned()))
     }
 
     /// Creates an id of the form `sha256:HEX`. The digest is either of the event's content or of a provider id that is
@@ -161,7 +161,7 @@ mod tests {
     }
 
     #[test]
-    fn ids_that_sqs_would_not_carry_are_none() {
+    fn ids_that_sqs_does_not_allow_are_rejected() {
         for odd in [
             "",
             "tab\there",
@@ -176,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn an_identity_comes_back_from_its_text() {
+    fn an_identity_round_trips_through_text() {
         let id = EventId::new("a.b").unwrap();
         let fingerprint = Fingerprint([7; 32]);
         for identity in [

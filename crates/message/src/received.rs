@@ -170,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn a_message_is_read_with_its_bytes_and_unknown_keys_are_passed_over() {
+    fn parsing_keeps_the_bytes_and_ignores_unknown_keys() {
         let message = message(&good());
         let received = Received::read(&message).unwrap();
         assert_eq!((received.tenant, received.source), ("acme", "gh"));
@@ -220,8 +220,8 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_message_of_the_gateways_says_why() {
-        for (name, value, why) in [
+    fn a_malformed_message_is_rejected_with_a_reason() {
+        for (name, value, reason) in [
             (
                 "ce-id",
                 None,
@@ -252,7 +252,7 @@ mod tests {
                 }
             });
             let message = message(&attributes.collect::<Vec<_>>());
-            assert_eq!(Received::read(&message).unwrap_err().to_string(), why);
+            assert_eq!(Received::read(&message).unwrap_err().to_string(), reason);
         }
         let mut message = message(&good());
         message.body = "?".into();

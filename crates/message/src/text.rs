@@ -8,7 +8,7 @@ pub const NONCHARACTERS: [char; 2] = ['\u{fffe}', '\u{ffff}'];
 /// SQS accepts UTF-8 with the characters #x9, #xA, #xD, #x20-#xD7FF, #xE000-#xFFFD and #x10000-#x10FFFF (SQS API
 /// reference, SendMessage, `MessageBody`).
 pub fn is_queue_text(bytes: &[u8]) -> bool {
-    let refused =
+    let is_forbidden =
         |c: char| (c < ' ' && !matches!(c, '\t' | '\n' | '\r')) || NONCHARACTERS.contains(&c);
     // Fast path for plain ASCII. The loop has no early exit so that the compiler can vectorize it. An early exit would
     // rarely help, because almost every body passes.
@@ -16,5 +16,5 @@ pub fn is_queue_text(bytes: &[u8]) -> bool {
     if bytes.iter().fold(true, |all, b| all & is_plain(*b)) {
         return true;
     }
-    std::str::from_utf8(bytes).is_ok_and(|text| !text.contains(refused))
+    std::str::from_utf8(bytes).is_ok_and(|text| !text.contains(is_forbidden))
 }

@@ -238,12 +238,12 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_name_of_this_machine_is_given_out_only_where_that_is_allowed() {
-        let looked = |allow_private| {
+    async fn localhost_resolves_only_if_private_addresses_are_allowed() {
+        let lookup_result = |allow_private| {
             let name: Name = "localhost".parse().unwrap();
             FilteringResolver::new(allow_private, "").call(name)
         };
-        assert!(looked(true).await.is_ok());
-        assert!(looked(false).await.is_err());
+        assert!(lookup_result(true).await.is_ok());
+        assert!(lookup_result(false).await.is_err());
     }
 }

@@ -111,7 +111,7 @@ pub enum FailedStep {
 
 impl FailedStep {
     /// Classifies an error of [`PooledClient::request`].
-    pub fn of(error: &legacy::Error) -> Self {
+    pub fn from_error(error: &legacy::Error) -> Self {
         // `io::Error::source` skips the error that it wraps.
         let causes = std::iter::successors(error.source(), |&cause| {
             match cause.downcast_ref().and_then(io::Error::get_ref) {

@@ -58,8 +58,8 @@ impl Proxy {
             Some(SecretRef::Aws(_)) => {
                 Err("this URL cannot be stored in AWS\nhint: use `env:NAME` or `file:PATH`".into())
             }
-            Some(place) => {
-                let value = place.below(directory).read(&ProcessEnvironment)?;
+            Some(reference) => {
+                let value = reference.below(directory).read(&ProcessEnvironment)?;
                 parse(&String::from_utf8_lossy(value.expose()))
             }
             None => parse(text),
@@ -100,7 +100,7 @@ impl Proxy {
 
     /// Returns a warning about the setting `text` at `at`, from which this value was parsed.
     pub fn warning(&self, text: &str, at: KeyPath) -> Option<Problem> {
-        let (what, hint) = if self.values[..2].iter().all(String::is_empty) {
+        let (message, hint) = if self.values[..2].iter().all(String::is_empty) {
             (
                 "neither HTTPS_PROXY nor HTTP_PROXY is set, so no proxy is used",
                 "set the variables before starting the program",
@@ -113,7 +113,7 @@ impl Proxy {
         } else {
             return None;
         };
-        Some(Problem::warning(at, what).hint(hint))
+        Some(Problem::warning(at, message).hint(hint))
     }
 
     /// Returns the proxy for a request to `target`, or `None` if the request is sent directly.
@@ -148,8 +148,9 @@ impl fmt::Debug for Proxy {
 pub fn ignored_variables(at: KeyPath, environment: &impl Environment) -> Option<Problem> {
     let mut names = ["HTTPS_PROXY", "HTTP_PROXY"].into_iter();
     let (name, _) = names.find_map(|name| variable(name, environment))?;
-    let what = format!("the environment variable {name} is ignored, because this key is not set");
-    Some(Problem::note(at, what).hint("to use the proxy, set `proxy = \"environment\"`"))
+    let message =
+        format!("the environment variable {name} is ignored, because this key is not set");
+    Some(Problem::note(at, message).hint("to use the proxy, set `proxy = \"environment\"`"))
 }
 
 /// Returns the name and value of a variable that is not empty, in upper case or else in lower case.

@@ -56,7 +56,7 @@ impl AnyParking {
                 Self::File(marker::open_unless_lost(directory, FileParking::open)?)
             }
             ParkingSettings::Table(table) => Self::Table(
-                Box::pin(DynamoParking::through(table.clone(), aws_proxy))
+                Box::pin(DynamoParking::with_proxy(table.clone(), aws_proxy))
                     .await
                     .into(),
             ),

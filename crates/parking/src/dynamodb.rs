@@ -34,14 +34,14 @@ use hookgate_delivery::failpoint;
 use hookgate_delivery::parking::command::{Audit, Change, Step};
 use hookgate_delivery::parking::store::ParkedStore;
 use hookgate_delivery::parking::{
-    FINISHED, Key, KeyState, MAX_LEASE_AHEAD, NEXT_PLACE, ParkedEvent, ParkingError, damaged,
+    COLLISION_SUFFIX, FINISHED, Key, KeyState, MAX_LEASE_AHEAD, ParkedEvent, ParkingError, damaged,
     lease_duration,
 };
 use hookgate_net::proxy::Proxy;
 use hookgate_worker_aws::client::ClientSettings;
 use record::{
-    EventState, Item, as_bytes, as_number, as_text, at, done_at, done_item, event_at,
-    is_acknowledged, key_at, marker_at, number, parked_key, part_at, read, text, unpacked,
+    EventState, Item, as_bytes, as_number, as_text, event_at, is_acknowledged, key_at, marker_at,
+    number, parked_key, part_at, primary_key, progress_item, progress_key, read, text, unpacked,
 };
 
 /// The maximum number of attempts for an operation that conflicts with another transaction.
@@ -75,11 +75,11 @@ pub struct DynamoParking {
 impl DynamoParking {
     /// Creates the store without sending any request to the table.
     pub async fn new(settings: TableSettings) -> Self {
-        Self::through(settings, None).await
+        Self::with_proxy(settings, None).await
     }
 
     /// Like [`Self::new`], with `aws.proxy`.
-    pub(crate) async fn through(settings: TableSettings, proxy: Option<Proxy>) -> Self {
+    pub(crate) async fn with_proxy(settings: TableSettings, proxy: Option<Proxy>) -> Self {
         let calls = ClientSettings {
             region: settings.region.as_deref(),
             endpoint: settings.endpoint.as_deref(),
@@ -88,13 +88,13 @@ impl DynamoParking {
             // Every operation is safe to repeat, so the SDK may retry it.
             retry: RetryConfig::standard(),
         };
-        let config = aws_sdk_dynamodb::config::Builder::from(&calls.config_through(proxy).await)
+        let config = aws_sdk_dynamodb::config::Builder::from(&calls.config_with_proxy(proxy).await)
             .push_auth_scheme(hookgate_aws::CachingSigner::default());
-        Self::with(Client::from_conf(config.build()), settings.table)
+        Self::with_client(Client::from_conf(config.build()), settings.table)
     }
 
     /// Creates the store with an existing client.
-    pub(crate) fn with(client: Client, table: String) -> Self {
+    pub(crate) fn with_client(client: Client, table: String) -> Self {
         Self {
             client,
             table,
@@ -148,14 +148,16 @@ impl DynamoParking {
             items.extend(marker.clone());
             match self.transaction(items).await? {
                 None => return Ok(true),
-                Some(refused) if refused.first() == Some(&true) => return Ok(false),
+                Some(failed_conditions) if failed_conditions.first() == Some(&true) => {
+                    return Ok(false);
+                }
                 Some(_) => {}
             }
             match self.get(event_at(event.group(), &event.sequence)).await? {
-                Some(head) if read(&head, "known_by", as_text)? == event.known_by() => {
+                Some(head) if read(&head, "known_by", as_text)? == event.idempotency_key() => {
                     return Ok(true);
                 }
-                Some(_) => parked.event.sequence.push(NEXT_PLACE),
+                Some(_) => parked.event.sequence.push(COLLISION_SUFFIX),
                 None => {}
             }
         }
@@ -206,7 +208,7 @@ impl ParkedStore for DynamoParking {
                 (":one", number(1)),
             ],
         )?;
-        let marker = self.put_of(marker_at(group))?;
+        let marker = self.put_request(marker_at(group))?;
         self.add(parked.clone(), key, Some(marker)).await.map(drop)
     }
 
@@ -215,7 +217,7 @@ impl ParkedStore for DynamoParking {
         if self.get(key_at(event.group())).await?.is_none() {
             return Ok(false);
         }
-        let done = self.read_progress(event.known_by()).await?;
+        let done = self.read_progress(event.idempotency_key()).await?;
         let parked = ParkedEvent::waiting(event.clone(), done, now);
         let key = self.update(
             key_at(event.group()),
@@ -250,7 +252,7 @@ impl ParkedStore for DynamoParking {
             let (Some(head), Some(key)) = (head, &key) else {
                 return Ok(key.is_none());
             };
-            let known_by = read(&head, "known_by", as_text)?;
+            let idempotency_key = read(&head, "known_by", as_text)?;
             let acknowledged = is_acknowledged(&head)?;
             let events = parked_key(key)?.events;
             let mut items = Vec::new();
@@ -263,15 +265,15 @@ impl ParkedStore for DynamoParking {
             items.push(self.item(gone, TransactWriteItemBuilder::delete)?);
             for part in 1..read(&head, "parts", as_number)? {
                 let part = usize::try_from(part).unwrap_or(usize::MAX);
-                items.push(self.delete_of(part_at(group, sequence, part))?);
+                items.push(self.delete_request(part_at(group, sequence, part))?);
             }
             items.push(if acknowledged {
-                self.delete_of(done_at(known_by))?
+                self.delete_request(progress_key(idempotency_key))?
             } else {
-                self.put_of(done_item(known_by, &[FINISHED.to_owned()])?)?
+                self.put_request(progress_item(idempotency_key, &[FINISHED.to_owned()])?)?
             });
             if events <= 1 {
-                items.push(self.delete_of(marker_at(group))?);
+                items.push(self.delete_request(marker_at(group))?);
             }
             items.push(if events > 1 {
                 self.update(
@@ -306,7 +308,7 @@ impl ParkedStore for DynamoParking {
                 Some("known_by = :event"),
                 [
                     (":yes", AttributeValue::Bool(true)),
-                    (":event", text(event.known_by())),
+                    (":event", text(event.idempotency_key())),
                 ],
             )?;
             if self.transaction(vec![noted]).await?.is_none() {
@@ -314,9 +316,9 @@ impl ParkedStore for DynamoParking {
             }
             if self.get(at).await?.is_none() {
                 // The event was removed in the meantime, so its progress record is no longer needed.
-                return self.delete_progress(event.known_by()).await;
+                return self.delete_progress(event.idempotency_key()).await;
             }
-            sequence.push(NEXT_PLACE);
+            sequence.push(COLLISION_SUFFIX);
         }
     }
 
@@ -327,9 +329,9 @@ impl ParkedStore for DynamoParking {
             event_at(group, sequence),
             "SET #state = :state",
             Some("attribute_exists(pk)"),
-            [(":state", EventState::of(parked)?)],
+            [(":state", EventState::encode(parked)?)],
         )?;
-        let progress = self.delete_of(done_at(parked.event.known_by()))?;
+        let progress = self.delete_request(progress_key(parked.event.idempotency_key()))?;
         for _ in 0..ROUNDS {
             let Some(key) = self.key_for_all(group).await? else {
                 return Ok(());
@@ -346,7 +348,7 @@ impl ParkedStore for DynamoParking {
                 )?);
             }
             match self.transaction(items).await? {
-                Some(refused) if refused.first() == Some(&false) => {}
+                Some(failed_conditions) if failed_conditions.first() == Some(&false) => {}
                 // The event's condition fails if it was dropped in the meantime, which is not an error.
                 _ => return Ok(()),
             }
@@ -354,19 +356,23 @@ impl ParkedStore for DynamoParking {
         Err(self.broken("new events of the key interrupted every attempt to stop its retry"))
     }
 
-    async fn read_progress(&self, known_by: &str) -> Result<Vec<String>, ParkingError> {
-        match self.get(done_at(known_by)).await? {
+    async fn read_progress(&self, idempotency_key: &str) -> Result<Vec<String>, ParkingError> {
+        match self.get(progress_key(idempotency_key)).await? {
             Some(item) => Ok(serde_json::from_str(read(&item, "done", as_text)?)?),
             None => Ok(Vec::new()),
         }
     }
 
-    async fn write_progress(&self, known_by: &str, done: &[String]) -> Result<(), ParkingError> {
-        self.put(done_item(known_by, done)?).await
+    async fn write_progress(
+        &self,
+        idempotency_key: &str,
+        done: &[String],
+    ) -> Result<(), ParkingError> {
+        self.put(progress_item(idempotency_key, done)?).await
     }
 
-    async fn delete_progress(&self, known_by: &str) -> Result<(), ParkingError> {
-        self.delete(done_at(known_by)).await
+    async fn delete_progress(&self, idempotency_key: &str) -> Result<(), ParkingError> {
+        self.delete(progress_key(idempotency_key)).await
     }
 
     async fn audit_records(&self, limit: usize) -> Result<Vec<Audit>, ParkingError> {
@@ -419,7 +425,7 @@ impl ParkedStore for DynamoParking {
     }
 
     async fn change_for_all(&self, change: &Change) -> Result<(), ParkingError> {
-        let mut record = at(
+        let mut record = primary_key(
             "audit",
             &format!("{:020}#{:016x}", change.audit.at, fastrand::u64(..)),
         );

@@ -50,7 +50,7 @@ impl FileParking {
         Self::with_tables(ParkingFile::open(directory)?)
     }
 
-    fn with(file: ParkingFile) -> Self {
+    fn from_file(file: ParkingFile) -> Self {
         Self {
             file: Arc::new(file),
             reads: ReadQueue::default(),
@@ -64,7 +64,7 @@ impl FileParking {
         )]
         database.write(|tables| tables.recount())?;
         database.transact(|transaction| BacklogTables::open(transaction).map(drop))?;
-        Ok(Self::with(database))
+        Ok(Self::from_file(database))
     }
 
     /// Opens the database for a command. Never creates the file, because the worker could not write to a file created
@@ -79,7 +79,7 @@ impl FileParking {
             return Self::open(directory);
         }
         match ParkingFile::open_read_only(directory) {
-            Some(database) => Ok(Self::with(database)),
+            Some(database) => Ok(Self::from_file(database)),
             None => Self::open(directory),
         }
     }
@@ -197,20 +197,28 @@ impl ParkedStore for FileParking {
         self.write(move |tables| tables.fail_again(parked)).await
     }
 
-    async fn read_progress(&self, known_by: &str) -> Result<Vec<String>, ParkingError> {
-        Ok(self.get(PROGRESS, known_by).await?.unwrap_or_default())
+    async fn read_progress(&self, idempotency_key: &str) -> Result<Vec<String>, ParkingError> {
+        Ok(self
+            .get(PROGRESS, idempotency_key)
+            .await?
+            .unwrap_or_default())
     }
 
-    async fn write_progress(&self, known_by: &str, done: &[String]) -> Result<(), ParkingError> {
-        let known_by = known_by.to_owned();
+    async fn write_progress(
+        &self,
+        idempotency_key: &str,
+        done: &[String],
+    ) -> Result<(), ParkingError> {
+        let idempotency_key = idempotency_key.to_owned();
         let done = done.to_vec();
-        self.write(move |tables| tables.progress(&known_by, &done))
+        self.write(move |tables| tables.progress(&idempotency_key, &done))
             .await
     }
 
-    async fn delete_progress(&self, known_by: &str) -> Result<(), ParkingError> {
-        let known_by = known_by.to_owned();
-        self.write(move |tables| tables.forget(&known_by)).await
+    async fn delete_progress(&self, idempotency_key: &str) -> Result<(), ParkingError> {
+        let idempotency_key = idempotency_key.to_owned();
+        self.write(move |tables| tables.forget(&idempotency_key))
+            .await
     }
 
     async fn audit_records(&self, limit: usize) -> Result<Vec<Audit>, ParkingError> {

@@ -73,9 +73,9 @@ impl AnyParking {
         }
     }
 
-    /// Returns the store's id, which becomes `known` or else a new one if the store has none.
-    pub async fn assign_id(&self, known: Option<String>) -> Result<String, ParkingError> {
-        let id = known.unwrap_or_else(|| uuid::Uuid::new_v4().to_string());
+    /// Returns the store's id, which becomes `known_id` or else a new one if the store has none.
+    pub async fn assign_id(&self, known_id: Option<String>) -> Result<String, ParkingError> {
+        let id = known_id.unwrap_or_else(|| uuid::Uuid::new_v4().to_string());
         self.setting_or_insert(STORE_ID, &id).await
     }
 

@@ -17,8 +17,8 @@ use hookgate_delivery::parking::command::{Audit, Change};
 use hookgate_delivery::parking::damaged::parked_or_placeholder;
 use hookgate_delivery::parking::store::ParkedStore;
 use hookgate_delivery::parking::{
-    FINISHED, Key, KeyState, MAX_LEASE_AHEAD, NEXT_PLACE, ParkedEvent, ParkingError, checksum,
-    lease_duration,
+    COLLISION_SUFFIX, FINISHED, Key, KeyState, MAX_LEASE_AHEAD, ParkedEvent, ParkingError,
+    checksum, lease_duration,
 };
 use hookgate_postgres::session::{Parameter, Session};
 use hookgate_postgres::{Database, DatabaseSettings};
@@ -62,9 +62,13 @@ impl PostgresParking {
         Ok(())
     }
 
-    async fn read(&self, sql: &str, with: &[&dyn Parameter]) -> Result<Vec<Row>, ParkingError> {
+    async fn read(
+        &self,
+        sql: &str,
+        parameters: &[&dyn Parameter],
+    ) -> Result<Vec<Row>, ParkingError> {
         let session = Session::open(&self.database).await?;
-        let rows = session.rows(sql, with).await?;
+        let rows = session.rows(sql, parameters).await?;
         Ok(session.close(rows)?)
     }
 
@@ -107,8 +111,8 @@ async fn find_position(
     let mut sequence = event.sequence.clone();
     loop {
         match session.rows(at, &[&event.group(), &sequence]).await?.pop() {
-            Some(row) if row.try_get::<_, &str>(0)? != event.known_by() => {
-                sequence.push(NEXT_PLACE);
+            Some(row) if row.try_get::<_, &str>(0)? != event.idempotency_key() => {
+                sequence.push(COLLISION_SUFFIX);
             }
             stored => return Ok((sequence, stored.is_some())),
         }
@@ -129,14 +133,14 @@ async fn add(session: &Session<'_>, mut parked: ParkedEvent) -> Result<bool, Par
     let event = &parked.event;
     let record = checksum::encode(&parked, None)?;
     let group = event.group();
-    let effect = event.known_by();
+    let idempotency_key = event.idempotency_key();
     session
         .rows(
             add,
             &[
                 &group,
                 &event.sequence,
-                &effect,
+                &idempotency_key,
                 &parked.acknowledged,
                 &record,
             ],
@@ -156,11 +160,11 @@ async fn finish(session: &Session<'_>, group: &str, sequence: &str) -> Result<bo
     let Some(removed) = session.rows(remove, &[&group, &sequence]).await?.pop() else {
         return Ok(false);
     };
-    let effect = removed.try_get(0)?;
+    let idempotency_key = removed.try_get(0)?;
     if removed.try_get(1)? {
-        delete_progress(session, effect).await?;
+        delete_progress(session, idempotency_key).await?;
     } else {
-        write_progress(session, effect, &[FINISHED.to_owned()]).await?;
+        write_progress(session, idempotency_key, &[FINISHED.to_owned()]).await?;
     }
     let count = "UPDATE {schema}.parked_keys SET events = events - 1 WHERE key = $1 AND events > 1 RETURNING 1";
     if session.any(count, &[&group]).await? {
@@ -170,25 +174,31 @@ async fn finish(session: &Session<'_>, group: &str, sequence: &str) -> Result<bo
     Ok(session.any(unpark, &[&group]).await?)
 }
 
-async fn read_progress(session: &Session<'_>, known_by: &str) -> Result<Vec<String>, ParkingError> {
+async fn read_progress(
+    session: &Session<'_>,
+    idempotency_key: &str,
+) -> Result<Vec<String>, ParkingError> {
     let done = "SELECT done FROM {schema}.parking_progress WHERE effect = $1";
-    let row = session.rows(done, &[&known_by]).await?.pop();
+    let row = session.rows(done, &[&idempotency_key]).await?.pop();
     Ok(row.map_or(Ok(Vec::new()), |row| row.try_get(0))?)
 }
 
 async fn write_progress(
     session: &Session<'_>,
-    known_by: &str,
+    idempotency_key: &str,
     done: &[String],
 ) -> Result<(), ParkingError> {
     let note = "
             INSERT INTO {schema}.parking_progress VALUES ($1, $2) ON CONFLICT (effect) DO UPDATE SET done = $2";
-    Ok(session.rows(note, &[&known_by, &done]).await.map(drop)?)
+    Ok(session
+        .rows(note, &[&idempotency_key, &done])
+        .await
+        .map(drop)?)
 }
 
-async fn delete_progress(session: &Session<'_>, known_by: &str) -> Result<(), ParkingError> {
+async fn delete_progress(session: &Session<'_>, idempotency_key: &str) -> Result<(), ParkingError> {
     let forget = "DELETE FROM {schema}.parking_progress WHERE effect = $1";
-    Ok(session.rows(forget, &[&known_by]).await.map(drop)?)
+    Ok(session.rows(forget, &[&idempotency_key]).await.map(drop)?)
 }
 
 #[async_trait]
@@ -216,7 +226,7 @@ impl ParkedStore for PostgresParking {
         let session = self.begin().await?;
         let is_parked = lock(&session, event.group()).await?;
         if is_parked {
-            let done = read_progress(&session, event.known_by()).await?;
+            let done = read_progress(&session, event.idempotency_key()).await?;
             let parked = ParkedEvent::waiting(event.clone(), done, now);
             add(&session, parked).await?;
         }
@@ -230,11 +240,11 @@ impl ParkedStore for PostgresParking {
         let latest = number(now + MAX_LEASE_AHEAD);
         let session = self.begin().await?;
         let now = number(now);
-        let lasts = number(lease_duration().as_millis());
-        let taken = session
-            .rows(take, &[&group, &self.worker, &now, &lasts, &latest])
+        let duration_ms = number(lease_duration().as_millis());
+        let leased = session
+            .rows(take, &[&group, &self.worker, &now, &duration_ms, &latest])
             .await?;
-        session.commit(taken).await?.first().map(key).transpose()
+        session.commit(leased).await?.first().map(key).transpose()
     }
 
     async fn remove_event(&self, group: &str, sequence: &str) -> Result<bool, ParkingError> {
@@ -252,7 +262,7 @@ impl ParkedStore for PostgresParking {
             session.rows(note, &[&group, &sequence]).await?;
         } else {
             // The event was removed in the meantime, so its progress record is no longer needed.
-            delete_progress(&session, event.known_by()).await?;
+            delete_progress(&session, event.idempotency_key()).await?;
         }
         Ok(session.commit(()).await?)
     }
@@ -279,26 +289,30 @@ impl ParkedStore for PostgresParking {
                 UPDATE {schema}.parked_keys SET is_retried = false, taken_by = NULL
                 WHERE key = $1 AND NOT EXISTS (SELECT FROM {schema}.parked_events WHERE key = $1 AND sequence < $2)";
             session.rows(stop, &[&group, &event.sequence]).await?;
-            delete_progress(&session, event.known_by()).await?;
+            delete_progress(&session, event.idempotency_key()).await?;
         }
         Ok(session.commit(()).await?)
     }
 
-    async fn read_progress(&self, known_by: &str) -> Result<Vec<String>, ParkingError> {
+    async fn read_progress(&self, idempotency_key: &str) -> Result<Vec<String>, ParkingError> {
         let session = Session::open(&self.database).await?;
-        let done = read_progress(&session, known_by).await?;
+        let done = read_progress(&session, idempotency_key).await?;
         Ok(session.close(done)?)
     }
 
-    async fn write_progress(&self, known_by: &str, done: &[String]) -> Result<(), ParkingError> {
+    async fn write_progress(
+        &self,
+        idempotency_key: &str,
+        done: &[String],
+    ) -> Result<(), ParkingError> {
         let session = self.begin().await?;
-        write_progress(&session, known_by, done).await?;
+        write_progress(&session, idempotency_key, done).await?;
         Ok(session.commit(()).await?)
     }
 
-    async fn delete_progress(&self, known_by: &str) -> Result<(), ParkingError> {
+    async fn delete_progress(&self, idempotency_key: &str) -> Result<(), ParkingError> {
         let session = self.begin().await?;
-        delete_progress(&session, known_by).await?;
+        delete_progress(&session, idempotency_key).await?;
         Ok(session.commit(()).await?)
     }
 

@@ -5,9 +5,10 @@ use std::time::Duration;
 use hookgate_delivery::event::Event;
 use hookgate_delivery::parking::command::{Command, CommandKind, Report};
 use hookgate_delivery::parking::{
-    FINISHED, FailureRecord, Key, KeyState, ParkedTotals, Parking, ParkingError, TAKEN, first,
+    FINISHED, FailureRecord, Key, KeyState, LEASE_DURATION, ParkedTotals, Parking, ParkingError,
+    first,
 };
-use hookgate_delivery::testing::{NOON, amount, asked, command, failed, fill, ids, sample};
+use hookgate_delivery::testing::{NOON, amount, command, failed, fill, ids, run_command, sample};
 use hookgate_interfaces::reserved::ReservedKey;
 use hookgate_postgres::DatabaseSettings;
 
@@ -27,7 +28,7 @@ fn file() -> (tempfile::TempDir, FileParking) {
 async fn database() -> DatabaseSettings {
     let (sql, settings) = hookgate_postgres::testing::migrated().await;
     let strict = "SET default_transaction_isolation = 'serializable'";
-    sql.ask(&format!("ALTER DATABASE {} {strict}", sql.name))
+    sql.query(&format!("ALTER DATABASE {} {strict}", sql.name))
         .await;
     settings
 }
@@ -73,18 +74,18 @@ mod shared;
 mod table;
 
 everywhere! {
-    guarded_events_stand_by_their_sequence_before_all_others
+    guarded_events_sort_by_sequence_before_all_others
     another_event_with_the_same_sequence_is_kept_too
-    a_key_is_emptied_while_its_events_keep_coming
+    a_key_is_drained_while_new_events_arrive
     later_events_of_a_parked_key_follow_it_once_and_in_order
     a_key_is_unparked_with_its_last_event_and_not_before
-    an_event_that_left_is_remembered_until_its_message_is_deleted
-    an_event_that_was_dropped_while_it_was_tried_again_stays_away
-    a_dead_letter_that_comes_again_stops_no_retry
+    a_removed_event_is_remembered_until_its_message_is_deleted
+    an_event_dropped_during_its_retry_is_not_parked_again
+    a_redelivered_dead_letter_does_not_stop_a_retry
     a_failed_retry_does_not_stop_that_of_an_earlier_event
-    what_is_done_of_an_event_is_remembered_until_it_is_acknowledged
-    a_key_is_taken_while_it_is_to_be_tried_again
-    the_largest_events_come_back_as_they_were
+    progress_is_stored_until_the_event_is_acknowledged
+    a_key_can_be_leased_while_a_retry_is_requested
+    the_largest_events_round_trip
     progress_made_before_a_key_was_parked_is_kept_with_its_event
 }
 
@@ -147,7 +148,7 @@ async fn another_event_with_the_same_sequence_is_kept_too(parking: &impl Parking
     assert_eq!(amount(parking).await.events, 3);
 }
 
-async fn a_key_is_emptied_while_its_events_keep_coming(parking: &impl Parking) {
+async fn a_key_is_drained_while_new_events_arrive(parking: &impl Parking) {
     fill(parking, "a", 11).await;
     let arrive = futures_util::future::join_all((1..5).map(|n| async move {
         for n in 100 * n..100 * n + 15 {
@@ -172,7 +173,7 @@ async fn a_key_is_emptied_while_its_events_keep_coming(parking: &impl Parking) {
     assert_eq!(amount(parking).await.events, 61);
 }
 
-async fn an_event_that_left_is_remembered_until_its_message_is_deleted(parking: &impl Parking) {
+async fn a_removed_event_is_remembered_until_its_message_is_deleted(parking: &impl Parking) {
     let first = sample("a", "a1", 1);
     let second = sample("a", "a2", 2);
     parking.park(&failed(first.clone()), NOON).await.unwrap();
@@ -181,16 +182,31 @@ async fn an_event_that_left_is_remembered_until_its_message_is_deleted(parking: 
     for event in [&first, &second] {
         parking.finish("a", &event.sequence).await.unwrap();
     }
-    assert_eq!(parking.done(first.known_by()).await.unwrap(), [FINISHED]);
-    assert!(parking.done(second.known_by()).await.unwrap().is_empty());
+    assert_eq!(
+        parking.done(first.idempotency_key()).await.unwrap(),
+        [FINISHED]
+    );
+    assert!(
+        parking
+            .done(second.idempotency_key())
+            .await
+            .unwrap()
+            .is_empty()
+    );
     parking.acknowledged(&first).await.unwrap();
-    assert!(parking.done(first.known_by()).await.unwrap().is_empty());
+    assert!(
+        parking
+            .done(first.idempotency_key())
+            .await
+            .unwrap()
+            .is_empty()
+    );
 }
 
-async fn an_event_that_was_dropped_while_it_was_tried_again_stays_away(parking: &impl Parking) {
+async fn an_event_dropped_during_its_retry_is_not_parked_again(parking: &impl Parking) {
     let first = failed(sample("a", "a1", 1));
     parking.park(&first, NOON).await.unwrap();
-    asked(parking, CommandKind::Drop, Some("a")).await;
+    run_command(parking, CommandKind::Drop, Some("a")).await;
     parking.fail_again(&first).await.unwrap();
     assert_eq!(amount(parking).await, ParkedTotals::default());
 }
@@ -199,7 +215,7 @@ async fn an_event_that_was_dropped_while_it_was_tried_again_stays_away(parking: 
 async fn a_failed_retry_does_not_stop_that_of_an_earlier_event(parking: &impl Parking) {
     let successor = failed(sample("a", "a3", 3));
     parking.park(&successor, NOON).await.unwrap();
-    asked(parking, CommandKind::Retry, Some("a")).await;
+    run_command(parking, CommandKind::Retry, Some("a")).await;
     assert!(parking.take("a", NOON).await.unwrap().is_some());
     assert!(parking.follow(&sample("a", "a2", 2), NOON).await.unwrap());
     parking.fail_again(&successor).await.unwrap();
@@ -207,16 +223,16 @@ async fn a_failed_retry_does_not_stop_that_of_an_earlier_event(parking: &impl Pa
     assert_eq!(ids(parking, "a").await, ["a2", "a3"]);
 }
 
-async fn a_dead_letter_that_comes_again_stops_no_retry(parking: &impl Parking) {
+async fn a_redelivered_dead_letter_does_not_stop_a_retry(parking: &impl Parking) {
     let first = failed(sample("a", "a1", 1));
     parking.park(&first, NOON).await.unwrap();
-    asked(parking, CommandKind::Retry, Some("a")).await;
+    run_command(parking, CommandKind::Retry, Some("a")).await;
     parking.park(&first, NOON).await.unwrap();
     let key = key(parking, "a").await.unwrap();
     assert_eq!((key.state, key.events), (KeyState::Retry, 1));
 }
 
-async fn what_is_done_of_an_event_is_remembered_until_it_is_acknowledged(parking: &impl Parking) {
+async fn progress_is_stored_until_the_event_is_acknowledged(parking: &impl Parking) {
     let done = ["first".to_owned()];
     parking.progress("e1", &done).await.unwrap();
     assert_eq!(parking.done("e1").await.unwrap(), done);
@@ -224,12 +240,12 @@ async fn what_is_done_of_an_event_is_remembered_until_it_is_acknowledged(parking
     assert!(parking.done("e1").await.unwrap().is_empty());
 }
 
-async fn a_key_is_taken_while_it_is_to_be_tried_again(parking: &impl Parking) {
+async fn a_key_can_be_leased_while_a_retry_is_requested(parking: &impl Parking) {
     assert!(parking.take("a", NOON).await.unwrap().is_none());
     let first = failed(sample("a", "a1", 1));
     parking.park(&first, NOON).await.unwrap();
     assert!(parking.take("a", NOON).await.unwrap().is_none());
-    asked(parking, CommandKind::Retry, Some("a")).await;
+    run_command(parking, CommandKind::Retry, Some("a")).await;
     assert!(parking.take("a", NOON).await.unwrap().is_some());
     assert!(
         parking.take("a", NOON + 1).await.unwrap().is_some(),
@@ -239,7 +255,7 @@ async fn a_key_is_taken_while_it_is_to_be_tried_again(parking: &impl Parking) {
     assert!(parking.take("a", NOON + 2).await.unwrap().is_none());
 }
 
-async fn the_largest_events_come_back_as_they_were(parking: &impl Parking) {
+async fn the_largest_events_round_trip(parking: &impl Parking) {
     let mut large = sample("a", "a1", 1);
     // The body contains newlines, quotes and multi-byte characters, and spans several DynamoDB items.
     large.body = "\n\"ü\u{10348}".repeat((1 << 20) / 8) + "\0";
@@ -260,17 +276,26 @@ async fn progress_made_before_a_key_was_parked_is_kept_with_its_event(parking: &
     let other = sample("a", "a2", 2);
     parking.park(&failed(poison), NOON).await.unwrap();
     let done = ["first".to_owned()];
-    parking.progress(other.known_by(), &done).await.unwrap();
+    parking
+        .progress(other.idempotency_key(), &done)
+        .await
+        .unwrap();
     assert!(parking.follow(&other, NOON).await.unwrap());
     assert_eq!(parking.events("a", None, 2).await.unwrap()[1].done, done);
     parking.acknowledged(&other).await.unwrap();
     parking.finish("a", &other.sequence).await.unwrap();
-    assert!(parking.done(other.known_by()).await.unwrap().is_empty());
+    assert!(
+        parking
+            .done(other.idempotency_key())
+            .await
+            .unwrap()
+            .is_empty()
+    );
 }
 
-async fn guarded_events_stand_by_their_sequence_before_all_others(parking: &impl Parking) {
+async fn guarded_events_sort_by_sequence_before_all_others(parking: &impl Parking) {
     let guarded = |n: i64| Event {
-        sequence: hookgate_delivery::guard::place(n),
+        sequence: hookgate_delivery::guard::sequence_position(n),
         ..sample("a", &format!("g{n}"), 0)
     };
     parking.park(&failed(guarded(10)), NOON).await.unwrap();

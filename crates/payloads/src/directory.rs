@@ -17,12 +17,12 @@ use hookgate_process::failpoint;
 use hookgate_process::priority::{lower_if_large, pieces};
 use tokio::sync::Semaphore;
 
-use crate::objects::{KEPT, LARGE, ListedObject, Objects, SPILL};
+use crate::objects::{KEPT_PREFIX, LARGE, ListedObject, Objects, SPILL};
 
 const TEMPORARY: &str = "tmp/";
 
 /// The age from which a temporary file was left by a crash.
-const ABANDONED: Duration = Duration::from_hours(1);
+const ABANDONED_AFTER: Duration = Duration::from_hours(1);
 
 /// The maximum number of threads that wait for the disk.
 const MAX_THREADS: usize = 32;
@@ -110,7 +110,7 @@ impl Directory {
         sync_directory(parent)
     }
 
-    fn has_room(&self, size: usize) -> io::Result<bool> {
+    fn has_space(&self, size: usize) -> io::Result<bool> {
         let space = rustix::fs::statvfs(&*self.root)?;
         let [free, total] =
             [space.f_bavail, space.f_blocks].map(|blocks| blocks.saturating_mul(space.f_frsize));
@@ -120,7 +120,7 @@ impl Directory {
     fn write(&self, key: &str, bytes: &[u8]) -> io::Result<()> {
         let directory = self.root.join(TEMPORARY);
         create_private_directory(&directory)?;
-        if !self.has_room(bytes.len())? {
+        if !self.has_space(bytes.len())? {
             self.rejected_size.store(bytes.len(), Relaxed);
             return Err(io::Error::new(
                 ErrorKind::StorageFull,
@@ -190,7 +190,7 @@ impl Directory {
         now: SystemTime,
         is_expired: impl FnMut(SystemTime) -> bool,
     ) -> io::Result<()> {
-        self.remove_from(TEMPORARY, |written| written + ABANDONED < now)?;
+        self.remove_from(TEMPORARY, |written| written + ABANDONED_AFTER < now)?;
         self.remove_from(LARGE, is_expired)
     }
 
@@ -199,7 +199,7 @@ impl Directory {
         let mut copied = 0;
         create_private_directory(target)?;
         if_exists(fs::copy(self.root.join(STORE_ID), target.join(STORE_ID)))?;
-        for area in [SPILL, KEPT, LARGE] {
+        for area in [SPILL, KEPT_PREFIX, LARGE] {
             self.walk(area, &mut |key, _| {
                 let copy = target.join(&key);
                 if !copy.exists() {
@@ -279,7 +279,7 @@ impl Objects for Directory {
 
     fn is_full(&self) -> bool {
         let size = self.rejected_size.load(Relaxed);
-        size > 0 && self.has_room(size).is_ok_and(|has_room| !has_room)
+        size > 0 && self.has_space(size).is_ok_and(|has_capacity| !has_capacity)
     }
 
     async fn list(

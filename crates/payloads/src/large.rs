@@ -10,7 +10,7 @@ use hookgate_interfaces::payloads::{
 use hookgate_message::{MAX_LARGE_BODY, Message, ObjectDigest, ObjectLocation, attribute};
 use hookgate_process::priority::lower_if_large;
 
-use crate::objects::{KEPT, LARGE};
+use crate::objects::{KEPT_PREFIX, LARGE};
 use crate::store::PayloadStore;
 
 /// The maximum size of an object: the largest body in base64.
@@ -29,7 +29,10 @@ fn key_of(message: &Message, object: &ObjectDigest) -> String {
 }
 
 fn kept_key(message: &Message) -> Option<String> {
-    Some(format!("{KEPT}{}", message.attribute(KEPT_ATTRIBUTE)?))
+    Some(format!(
+        "{KEPT_PREFIX}{}",
+        message.attribute(KEPT_ATTRIBUTE)?
+    ))
 }
 
 impl PayloadStore {
@@ -46,7 +49,7 @@ impl PayloadStore {
     /// Replaces a message's body with a pointer to the object that [`Self::put_large`] writes. An object that no consumer
     /// would read is left in the message.
     pub fn pointer(&self, message: Message, object: &ObjectDigest) -> Message {
-        let location = self.location().of_key(&key_of(&message, object));
+        let location = self.location().locate(&key_of(&message, object));
         if object.size > MAX_OBJECT {
             message
         } else {
@@ -61,7 +64,7 @@ impl PayloadStore {
             .filter(|object| object.size <= MAX_OBJECT)
             .ok_or(PayloadError::Outside)?;
         let original = Some(key_of(message, &object))
-            .filter(|key| message.object_location() == Some(self.location().of_key(key)));
+            .filter(|key| message.object_location() == Some(self.location().locate(key)));
         Ok((
             kept_key(message).into_iter().chain(original).collect(),
             object,
@@ -106,7 +109,7 @@ impl PayloadStore {
 
     /// Returns the large body at `path`, which is the bucket and the key of a pointer with a slash between them.
     pub async fn get_large(&self, path: &str) -> Result<Bytes, PayloadError> {
-        let ObjectLocation { bucket, key } = self.location().of_key(LARGE);
+        let ObjectLocation { bucket, key } = self.location().locate(LARGE);
         let name = path
             .strip_prefix(&format!("{bucket}/{key}"))
             .ok_or(PayloadError::Outside)?;
@@ -133,14 +136,14 @@ impl PayloadStore {
         }
     }
 
-    /// Copies the object of a pointer message to the new `name` below [`KEPT`]. Returns false if there is nothing to copy.
+    /// Copies the object of a pointer message to the new `name` below [`KEPT_PREFIX`]. Returns false if there is nothing to copy.
     pub async fn keep(&self, message: &Message, name: &str) -> Result<bool, PayloadError> {
         for key in self
             .keys_of(message)
             .map(|(keys, _)| keys)
             .unwrap_or_default()
         {
-            match self.copy(&key, &format!("{KEPT}{name}")).await {
+            match self.copy(&key, &format!("{KEPT_PREFIX}{name}")).await {
                 Ok(false) | Err(PayloadError::Outside) => {}
                 Ok(true) => {
                     self.mark_fetched(message).await;

@@ -7,7 +7,7 @@ use aws_smithy_xml::decode::{Document, ScopedDecoder, try_data};
 use tokio::time::timeout;
 
 use crate::location::PayloadLocation;
-use crate::objects::{KEPT, LARGE, SPILL};
+use crate::objects::{KEPT_PREFIX, LARGE, SPILL};
 use crate::s3::S3Objects;
 use crate::store::timeout_for;
 
@@ -106,7 +106,7 @@ fn warnings(xml: Option<&[u8]>, prefix: &str, needed: Option<Duration>) -> io::R
             let (Some(days), false, id) = (rule.days, rule.is_inactive, &rule.id) else {
                 return;
             };
-            for (area, events) in [(KEPT, "parked and backlogged"), (SPILL, "spilled")] {
+            for (area, events) in [(KEPT_PREFIX, "parked and backlogged"), (SPILL, "spilled")] {
                 if rule.overlaps(&format!("{prefix}{area}")) {
                     warnings.push(format!("the lifecycle rule {id:?} covers {prefix}{area}, so {events} events can be lost\n{hint}"));
                 }

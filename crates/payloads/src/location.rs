@@ -72,7 +72,7 @@ impl PayloadLocation {
     }
 
     /// Returns how a pointer names the object with this key.
-    pub(crate) fn of_key(&self, key: &str) -> ObjectLocation {
+    pub(crate) fn locate(&self, key: &str) -> ObjectLocation {
         let (bucket, prefix) = match self {
             Self::Directory(_) => (DIRECTORY_BUCKET, ""),
             Self::S3 { bucket, prefix, .. } => (&**bucket, &**prefix),

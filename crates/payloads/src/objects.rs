@@ -4,7 +4,7 @@ use std::io;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-pub use hookgate_interfaces::payloads::{KEPT, ListedObject};
+pub use hookgate_interfaces::payloads::{KEPT_PREFIX, ListedObject};
 
 /// The area of the bodies of pointer messages.
 pub const LARGE: &str = "large/";

@@ -48,7 +48,7 @@ impl S3Objects {
             Some(reader) => reader,
             none => none.insert(Box::pin(AwsReader::new(&self.aws, CONNECT_TIMEOUT)).await),
         };
-        Bucket::new(&reader.round().await?, &self.bucket, None)
+        Bucket::new(&reader.session().await?, &self.bucket, None)
     }
 
     /// Runs an idempotent operation, again after temporary failures. Returns `None` if its object does not exist.
@@ -59,7 +59,7 @@ impl S3Objects {
         let bucket = self.bucket().await.map_err(io::Error::other)?;
         for delay in RETRY_DELAYS {
             match classify(operation(bucket.clone()).await) {
-                Err(error) if error.passes() => {}
+                Err(error) if error.is_transient() => {}
                 result => return result.map_err(io::Error::other),
             }
             sleep(Duration::from_millis(fastrand::u64(delay / 2..=delay))).await;
@@ -76,10 +76,10 @@ impl S3Objects {
 fn classify<T>(result: Result<T, S3Error>) -> Result<Option<T>, ReadError> {
     result.map(Some).or_else(|error| match error.code() {
         Some((StatusCode::NOT_FOUND, "NoSuchKey" | "NoSuchLifecycleConfiguration")) => Ok(None),
-        Some((_, "NoSuchBucket")) => Err(ReadError::Unfit(
+        Some((_, "NoSuchBucket")) => Err(ReadError::Unusable(
             "the bucket does not exist\nhint: create it, or correct its name".into(),
         )),
-        Some((_, "PermanentRedirect")) => Err(ReadError::Unfit(
+        Some((_, "PermanentRedirect")) => Err(ReadError::Unusable(
             "the bucket is in another region\nhint: set `region` to that of the bucket".into(),
         )),
         _ => Err(error.classify("S3")),

@@ -100,7 +100,7 @@ impl PayloadStore {
                 let error = self.location.failure(operation, &cause);
                 self.errors.inc();
                 if let Some(line) = self.outage.failed(operation) {
-                    tracing::error!(target: LOG_TARGET, %error, left_out = line.left_out, "the payload store failed");
+                    tracing::error!(target: LOG_TARGET, %error, left_out = line.suppressed, "the payload store failed");
                 }
                 Err(error)
             }

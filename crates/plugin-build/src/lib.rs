@@ -86,10 +86,10 @@ pub enum BuildError {
         problem: String,
     },
     /// A file or process operation failed.
-    #[error("{doing} {}: {source}\nhint: check that the path exists and that this user has permission to access it", path.display())]
+    #[error("{action} {}: {source}\nhint: check that the path exists and that this user has permission to access it", path.display())]
     Io {
         /// The operation that failed, such as `reading`.
-        doing: &'static str,
+        action: &'static str,
         /// The path that the operation was applied to.
         path: PathBuf,
         /// The underlying I/O error.
@@ -189,7 +189,7 @@ fn run_cargo(
     let mut child = command
         .spawn()
         .map_err(|source| not_started(directory, source))?;
-    let (messages, complaints) = io_at(
+    let (messages, diagnostics) = io_at(
         "reading cargo's output in",
         directory,
         drain(&mut child, progress),
@@ -198,7 +198,7 @@ fn run_cargo(
     if status.success() {
         Ok(messages)
     } else {
-        Err(explain(directory, complaints))
+        Err(explain(directory, diagnostics))
     }
 }
 
@@ -212,16 +212,16 @@ fn cargo(directory: &Path) -> Command {
         .env_remove("CARGO_ENCODED_RUSTFLAGS")
         .env_remove("RUSTC_WORKSPACE_WRAPPER")
         .env("CARGO_TERM_COLOR", "never")
-        .envs(of_toolchain("rustc").map(|rustc| ("RUSTC", rustc)));
+        .envs(toolchain_program("rustc").map(|rustc| ("RUSTC", rustc)));
     command
 }
 
 fn program(variable: &str, name: &str) -> OsString {
-    let named = of_toolchain(name).or_else(|| std::env::var_os(variable));
+    let named = toolchain_program(name).or_else(|| std::env::var_os(variable));
     named.unwrap_or_else(|| name.into())
 }
 
-fn of_toolchain(program: &str) -> Option<OsString> {
+fn toolchain_program(program: &str) -> Option<OsString> {
     let toolchain = PathBuf::from(std::env::var_os(TOOLCHAIN)?);
     Some(toolchain.join("bin").join(program).into())
 }
@@ -238,28 +238,28 @@ fn drain(child: &mut Child, progress: &mut impl FnMut(&str)) -> io::Result<(Stri
                 .map_or(Ok(0), |mut pipe| pipe.read_to_string(&mut text))
                 .map(|_| text)
         });
-        let complaints = stderr.map_or(Ok(String::new()), |pipe| sort_lines(pipe, progress));
+        let diagnostics = stderr.map_or(Ok(String::new()), |pipe| sort_lines(pipe, progress));
         let messages = messages
             .join()
             .unwrap_or_else(|_| Err(io::ErrorKind::BrokenPipe.into()));
-        Ok((messages?, complaints?))
+        Ok((messages?, diagnostics?))
     })
 }
 
 /// Passes progress lines to `progress` and returns the remaining lines.
 fn sort_lines(pipe: impl Read, progress: &mut impl FnMut(&str)) -> io::Result<String> {
-    let mut complaints = String::new();
+    let mut diagnostics = String::new();
     for line in BufReader::new(pipe).split(b'\n') {
         let line = line?;
         let line = String::from_utf8_lossy(&line);
         if let Some(text) = progress_of(&line) {
             progress(text);
         } else {
-            complaints.push_str(&line);
-            complaints.push('\n');
+            diagnostics.push_str(&line);
+            diagnostics.push('\n');
         }
     }
-    Ok(complaints)
+    Ok(diagnostics)
 }
 
 /// Returns the trimmed line if it is a progress line. Cargo starts those with a right-aligned verb that ends in column
@@ -275,7 +275,7 @@ fn not_started(directory: &Path, source: io::Error) -> BuildError {
     match source.kind() {
         io::ErrorKind::NotFound => BuildError::NoCargo(directory.into()),
         _ => BuildError::Io {
-            doing: "running cargo in",
+            action: "running cargo in",
             path: directory.into(),
             source,
         },
@@ -291,9 +291,9 @@ fn failed(directory: &Path, messages: String) -> BuildError {
 
 /// Chooses the error for a failed build. The target's presence is checked only after a failure, because a build that
 /// compiles the standard library from source does not need the target installed.
-fn explain(directory: &Path, complaints: String) -> BuildError {
+fn explain(directory: &Path, diagnostics: String) -> BuildError {
     if target_is_installed(directory) {
-        failed(directory, complaints)
+        failed(directory, diagnostics)
     } else {
         BuildError::NoTarget(directory.into())
     }
@@ -339,12 +339,12 @@ fn modules(
 /// Returns the plugin name and module path if this cargo message reports a plugin artifact. A cdylib built by a
 /// dependency outside the workspace is not a plugin.
 fn module(message: &Value, root: &Path) -> Option<(String, PathBuf)> {
-    let own = Path::new(message["manifest_path"].as_str()?).starts_with(root);
+    let is_local = Path::new(message["manifest_path"].as_str()?).starts_with(root);
     let is_cdylib = message["target"]["kind"]
         .as_array()?
         .iter()
         .any(|kind| kind == "cdylib");
-    if !own || !is_cdylib || message["reason"] != "compiler-artifact" {
+    if !is_local || !is_cdylib || message["reason"] != "compiler-artifact" {
         return None;
     }
     let files = message["filenames"]
@@ -410,9 +410,9 @@ fn write(out: &Path, name: String, bytes: &[u8]) -> Result<Built, BuildError> {
     })
 }
 
-fn io_at<T>(doing: &'static str, path: &Path, result: io::Result<T>) -> Result<T, BuildError> {
+fn io_at<T>(action: &'static str, path: &Path, result: io::Result<T>) -> Result<T, BuildError> {
     result.map_err(|source| BuildError::Io {
-        doing,
+        action,
         path: path.into(),
         source,
     })
@@ -423,7 +423,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn affixes_are_no_part_of_a_plugins_name() {
+    fn affixes_are_stripped_from_a_plugin_name() {
         let cases = [
             (
                 "path+file:///w/plugins/github#hookgate-github@0.1.0",
@@ -442,7 +442,7 @@ mod tests {
     }
 
     #[test]
-    fn progress_is_told_from_complaints() {
+    fn progress_is_distinguished_from_diagnostics() {
         assert_eq!(
             progress_of("   Compiling acme v0.1.0"),
             Some("Compiling acme v0.1.0")
@@ -464,7 +464,7 @@ mod tests {
     }
 
     #[test]
-    fn a_directory_without_a_crate_is_refused() {
+    fn a_directory_without_a_crate_is_rejected() {
         let error = build(
             Path::new("no-such-directory"),
             Path::new("out"),

@@ -15,12 +15,12 @@ pub enum PluginFault {
         limit: u64,
     },
     /// The plugin exceeded the limit on memory or table elements for one delivery.
-    #[error("the plugin requested {asked} {what}, but the limit is {limit}")]
+    #[error("the plugin requested {requested} {what}, but the limit is {limit}")]
     OutOfMemory {
         /// The resource: `"bytes of memory"` or `"table elements"`.
         what: &'static str,
         /// The total amount that the plugin requested.
-        asked: usize,
+        requested: usize,
         /// The maximum amount.
         limit: usize,
     },
@@ -32,7 +32,7 @@ pub enum PluginFault {
     },
     /// The plugin returned a value or made a host call that the plugin interface does not allow.
     #[error("the plugin violated its interface: {what}")]
-    Refused {
+    Rejected {
         /// A description of the violation.
         what: String,
     },
@@ -80,7 +80,7 @@ impl PluginFault {
             Self::OutOfFuel { .. } => "fuel",
             Self::OutOfMemory { .. } => "memory",
             Self::Trap { .. } => "trap",
-            Self::Refused { .. } => "refused",
+            Self::Rejected { .. } => "refused",
             Self::KeyNeeded(_) | Self::KeyUnavailable { .. } => "key",
             Self::TooCostly { .. } | Self::Exhausted { .. } => "too-costly",
             Self::WallClock { .. } => "wall-clock",

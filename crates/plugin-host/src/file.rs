@@ -28,7 +28,7 @@ fn ends_in(path: &Path, kind: &str) -> bool {
 /// Reads a plugin or preset file, following symbolic links. Fails if the file exceeds the size limit, or if it is not a
 /// regular file, because reading a special file could block forever.
 pub fn read(path: &Path) -> std::io::Result<Vec<u8>> {
-    let most = if is_component(path) {
+    let max = if is_component(path) {
         MAX_PLUGIN
     } else {
         MAX_PRESET
@@ -45,15 +45,15 @@ pub fn read(path: &Path) -> std::io::Result<Vec<u8>> {
         return Err(not_regular());
     }
     let too_large = || {
-        let what = format!("the file is larger than {} MiB", most >> 20);
-        std::io::Error::new(std::io::ErrorKind::FileTooLarge, what)
+        let message = format!("the file is larger than {} MiB", max >> 20);
+        std::io::Error::new(std::io::ErrorKind::FileTooLarge, message)
     };
-    if found.len() > most {
+    if found.len() > max {
         return Err(too_large());
     }
     let mut bytes = Vec::with_capacity(usize::try_from(found.len()).unwrap_or_default());
-    file.take(most + 1).read_to_end(&mut bytes)?;
-    if bytes.len() as u64 > most {
+    file.take(max + 1).read_to_end(&mut bytes)?;
+    if bytes.len() as u64 > max {
         Err(too_large())
     } else {
         Ok(bytes)
@@ -97,7 +97,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_regular_files_and_links_to_them_are_read_and_none_is_waited_for() {
+    fn only_regular_files_and_their_symlinks_are_read_and_reads_never_block() {
         let at = tempfile::tempdir().unwrap();
         let path = |name: &str| at.path().join(name);
         mknodat(CWD, path("pipe.wasm"), FileType::Fifo, Mode::RWXU, 0).unwrap();
@@ -112,9 +112,9 @@ mod tests {
             "socket.wasm",
             "directory.wasm",
         ] {
-            let refused = read(&path(name)).unwrap_err();
+            let rejection = read(&path(name)).unwrap_err();
             assert_eq!(
-                refused.to_string(),
+                rejection.to_string(),
                 "the path is not a regular file",
                 "{name}"
             );
@@ -125,7 +125,7 @@ mod tests {
     }
 
     #[test]
-    fn json_in_another_encoding_is_told_by_line() {
+    fn non_utf8_json_is_reported_with_its_line() {
         for (bytes, line) in [
             (&b"\xff\xfe{\0}\0"[..], 1),
             (b"{\0}\0", 1),
@@ -138,16 +138,16 @@ mod tests {
     }
 
     #[test]
-    fn files_larger_than_any_plugin_or_preset_are_refused_unread() {
+    fn files_larger_than_any_plugin_or_preset_are_rejected_unread() {
         let at = tempfile::tempdir().unwrap();
-        for (name, most) in [("a.wasm", MAX_PLUGIN), ("a.json", MAX_PRESET)] {
+        for (name, max) in [("a.wasm", MAX_PLUGIN), ("a.json", MAX_PRESET)] {
             let path = at.path().join(name);
             // The file is sparse, so it uses no disk space.
-            File::create(&path).unwrap().set_len(most + 1).unwrap();
-            let refused = read(&path).unwrap_err().to_string();
+            File::create(&path).unwrap().set_len(max + 1).unwrap();
+            let rejection = read(&path).unwrap_err().to_string();
             assert!(
-                refused.contains("the file is larger than"),
-                "{name}: {refused}"
+                rejection.contains("the file is larger than"),
+                "{name}: {rejection}"
             );
         }
         File::create(at.path().join("a.json"))

@@ -133,34 +133,34 @@ impl LocatorKind {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct GrammarError {
     /// A description of the problem. It does not contain the value.
-    pub what: String,
+    pub message: String,
     /// Input for a "did you mean" hint: the unknown word, a plural noun for the valid words (such as "values"), and the
     /// valid words.
-    pub near: Option<(String, &'static str, Vec<String>)>,
+    pub suggestion: Option<(String, &'static str, Vec<String>)>,
 }
 
 impl fmt::Display for GrammarError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.what)
+        f.write_str(&self.message)
     }
 }
 
-fn wrong<T>(what: impl Into<String>) -> Result<T, GrammarError> {
+fn grammar_error<T>(message: impl Into<String>) -> Result<T, GrammarError> {
     Err(GrammarError {
-        what: what.into(),
-        near: None,
+        message: message.into(),
+        suggestion: None,
     })
 }
 
 fn unknown<T>(
-    what: impl Into<String>,
-    given: &str,
+    message: impl Into<String>,
+    actual: &str,
     called: &'static str,
     known: Vec<String>,
 ) -> Result<T, GrammarError> {
     Err(GrammarError {
-        what: what.into(),
-        near: Some((given.to_owned(), called, known)),
+        message: message.into(),
+        suggestion: Some((actual.to_owned(), called, known)),
     })
 }
 
@@ -172,9 +172,11 @@ impl Grammar {
             Self::Text | Self::Unknown(_) => Ok(()),
             Self::Length(from, to) if (*from..=*to).contains(&value.len()) => Ok(()),
             Self::Length(from, to) if from == to => {
-                wrong(format!("the value must be {from} bytes long"))
+                grammar_error(format!("the value must be {from} bytes long"))
             }
-            Self::Length(from, to) => wrong(format!("the value must be {from} to {to} bytes long")),
+            Self::Length(from, to) => {
+                grammar_error(format!("the value must be {from} to {to} bytes long"))
+            }
             Self::Boolean => {
                 let known = ["true", "false"].map(str::to_owned);
                 one_of(value, &known, "the value is neither `true` nor `false`")
@@ -185,7 +187,7 @@ impl Grammar {
                 Ok(number) if value == number.to_string() && (from..=to).contains(&&number) => {
                     Ok(())
                 }
-                _ => wrong(format!(
+                _ => grammar_error(format!(
                     "the value must be a whole number from {from} to {to}"
                 )),
             },
@@ -197,19 +199,21 @@ impl Grammar {
             }
             Self::HeaderName | Self::HeaderOr(_) => header_name(value),
             Self::Character if value.len() == 1 && value.is_ascii() => Ok(()),
-            Self::Character => wrong("the value must be one ASCII character"),
+            Self::Character => grammar_error("the value must be one ASCII character"),
             Self::Pointer => pointer(value),
             Self::PointerValue => match value.split_once('=') {
                 Some((at, _)) => pointer(at),
-                None => wrong("the value must be POINTER=VALUE, as in /sub=acme"),
+                None => grammar_error("the value must be POINTER=VALUE, as in /sub=acme"),
             },
             Self::HttpsUrl => https_url(value),
             Self::Locator(locators) => locators.check(value),
             Self::Condition(kinds) => conditions(value).try_for_each(|one| condition(one, kinds)),
             Self::Template(template) => template.check(value),
-            Self::Answer(known) => answer(value, known),
+            Self::Answer(known) => check_response_template(value, known),
             Self::List { .. } if serde_json::from_str::<Vec<Value>>(value).is_ok() => {
-                wrong("the value is an array: write one string, with spaces between the items")
+                grammar_error(
+                    "the value is an array: write one string, with spaces between the items",
+                )
             }
             Self::List { of } => value
                 .split_ascii_whitespace()
@@ -218,22 +222,22 @@ impl Grammar {
     }
 
     /// Returns whether `value` contains at least one valid locator among its `|`-separated alternatives.
-    pub fn has_sound_alternative(&self, value: &str) -> bool {
-        let is_sound = |one: &&str| !one.is_empty() && self.check(one).is_ok();
+    pub fn has_valid_alternative(&self, value: &str) -> bool {
+        let is_valid = |one: &&str| !one.is_empty() && self.check(one).is_ok();
         matches!(self, Self::Locator(locators) if locators.either)
-            && alternatives(value).iter().any(is_sound)
+            && alternatives(value).iter().any(is_valid)
     }
 
     /// Returns the names of the headers that `value` refers to.
     pub fn headers(&self, value: &str) -> Vec<String> {
-        let of = |text: &str| Some(text.strip_prefix("header:")?.to_owned());
+        let header_name = |text: &str| Some(text.strip_prefix("header:")?.to_owned());
         match self {
-            Self::Locator(_) => places(value).filter_map(of).collect(),
+            Self::Locator(_) => split_locators(value).filter_map(header_name).collect(),
             Self::Template(_) => {
                 let pieces = value.split('{').filter_map(|piece| piece.split_once('}'));
-                pieces.filter_map(|(name, _)| of(name)).collect()
+                pieces.filter_map(|(name, _)| header_name(name)).collect()
             }
-            Self::List { of } if **of == Self::HeaderName => {
+            Self::List { of: header_name } if **header_name == Self::HeaderName => {
                 value.split_ascii_whitespace().map(str::to_owned).collect()
             }
             _ => Vec::new(),
@@ -288,17 +292,17 @@ impl fmt::Display for Grammar {
     }
 }
 
-fn one_of(value: &str, known: &[String], what: &str) -> Result<(), GrammarError> {
+fn one_of(value: &str, known: &[String], noun: &str) -> Result<(), GrammarError> {
     if known.iter().any(|known| known == value) {
         return Ok(());
     }
-    unknown(what, value, "values", known.to_vec())
+    unknown(noun, value, "values", known.to_vec())
 }
 
 fn header_name(value: &str) -> Result<(), GrammarError> {
     match HeaderName::from_bytes(value.as_bytes()) {
         Ok(_) => Ok(()),
-        Err(_) => wrong(
+        Err(_) => grammar_error(
             "the value is not a header name: use letters, digits and symbols such as -, without spaces",
         ),
     }
@@ -306,11 +310,11 @@ fn header_name(value: &str) -> Result<(), GrammarError> {
 
 fn pointer(value: &str) -> Result<(), GrammarError> {
     if !value.starts_with('/') {
-        return wrong("a JSON pointer begins with /, as in /data/id");
+        return grammar_error("a JSON pointer begins with /, as in /data/id");
     }
     let is_escape = |after: &str| after.starts_with(['0', '1']);
     if !value.split('~').skip(1).all(is_escape) {
-        return wrong("in a JSON pointer ~ is written as ~0, and / within a name as ~1");
+        return grammar_error("in a JSON pointer ~ is written as ~0, and / within a name as ~1");
     }
     Ok(())
 }
@@ -321,19 +325,21 @@ fn https_url(value: &str) -> Result<(), GrammarError> {
     if url.is_some_and(|url| is_https(&url)) {
         Ok(())
     } else {
-        wrong("the value must be a URL that begins with https:// and a host")
+        grammar_error("the value must be a URL that begins with https:// and a host")
     }
 }
 
 fn locator(value: &str, kinds: &[LocatorKind]) -> Result<(), GrammarError> {
     let Some((kind, name)) = value.split_once(':') else {
-        return wrong("a locator is KIND:NAME, as in header:X-Id or json:/id");
+        return grammar_error("a locator is KIND:NAME, as in header:X-Id or json:/id");
     };
     let Some(known) = kinds.iter().find(|known| known.name() == kind) else {
         return unknown_kind(kind, kinds);
     };
     if name.is_empty() {
-        return wrong("a locator needs a name after its colon, as in header:X-Id or json:/id");
+        return grammar_error(
+            "a locator needs a name after its colon, as in header:X-Id or json:/id",
+        );
     }
     one_name(name, kinds)?;
     match known {
@@ -343,7 +349,7 @@ fn locator(value: &str, kinds: &[LocatorKind]) -> Result<(), GrammarError> {
         LocatorKind::Query | LocatorKind::Form | LocatorKind::Signature => Ok(()),
         LocatorKind::Element => match name.parse::<usize>() {
             Ok(1..) => Ok(()),
-            _ => wrong("element: must be followed by a position, counted from 1"),
+            _ => grammar_error("element: must be followed by a position, counted from 1"),
         },
     }
 }
@@ -358,7 +364,7 @@ fn one_name(name: &str, kinds: &[LocatorKind]) -> Result<(), GrammarError> {
             (distance <= kind.name().len() / 3).then_some(kind.name())
         });
         if near.contains(&Some(word)) {
-            return wrong(
+            return grammar_error(
                 "the value contains a second locator that would be read as part of the first: \
                  either there is a space before it, or this option does not allow that + or |",
             );
@@ -370,14 +376,14 @@ fn one_name(name: &str, kinds: &[LocatorKind]) -> Result<(), GrammarError> {
     if name.trim() == name {
         Ok(())
     } else {
-        wrong("a locator's name begins or ends with a space")
+        grammar_error("a locator's name begins or ends with a space")
     }
 }
 
-fn unknown_kind(given: &str, kinds: &[LocatorKind]) -> Result<(), GrammarError> {
+fn unknown_kind(actual: &str, kinds: &[LocatorKind]) -> Result<(), GrammarError> {
     let names = kinds.iter().map(|kind| kind.name().to_owned()).collect();
-    let what = "the value contains a kind of locator that this option does not support";
-    unknown(what, given, "kinds", names)
+    let message = "the value contains a kind of locator that this option does not support";
+    unknown(message, actual, "kinds", names)
 }
 
 fn condition(text: &str, kinds: &[LocatorKind]) -> Result<(), GrammarError> {
@@ -386,7 +392,9 @@ fn condition(text: &str, kinds: &[LocatorKind]) -> Result<(), GrammarError> {
         return if is_method {
             Ok(())
         } else {
-            wrong("method= must be followed by an HTTP method in capitals, as in method=GET")
+            grammar_error(
+                "method= must be followed by an HTTP method in capitals, as in method=GET",
+            )
         };
     }
     if text.starts_with("body=") {
@@ -395,7 +403,7 @@ fn condition(text: &str, kinds: &[LocatorKind]) -> Result<(), GrammarError> {
     let text = text.strip_prefix('!').unwrap_or(text);
     let at = text.split_once('=').map_or(text, |(at, _)| at);
     if at.ends_with('!') {
-        return wrong("the ! must come before the locator, as in !json:/type=order");
+        return grammar_error("the ! must come before the locator, as in !json:/type=order");
     }
     locator(at, kinds)
 }
@@ -445,7 +453,7 @@ pub(super) fn conditions(value: &str) -> impl Iterator<Item = &str> {
 }
 
 /// Returns all locators in `value`, whether they are separated by `|` or by `+`.
-pub(super) fn places(value: &str) -> impl Iterator<Item = &str> {
+pub(super) fn split_locators(value: &str) -> impl Iterator<Item = &str> {
     alternatives(value).into_iter().flat_map(joined)
 }
 
@@ -453,7 +461,7 @@ fn each(name: &str) -> Result<(), GrammarError> {
     pointer(name)?;
     match name.split_once("/*/") {
         Some((_, field)) if !field.is_empty() && !field.contains("/*/") => Ok(()),
-        _ => wrong(
+        _ => grammar_error(
             "json-each: must name one field of the elements of one array, as in /LIST/*/FIELD",
         ),
     }
@@ -493,7 +501,7 @@ impl Template {
             }
             let named = after.split_once('}').filter(|_| brace == "{");
             let Some((name, after)) = named else {
-                return wrong(
+                return grammar_error(
                     "the value contains an unmatched brace; write {{ or }} for a literal brace",
                 );
             };
@@ -522,9 +530,9 @@ impl Template {
 
 /// Checks the placeholders of a response template. Any single word in braces is treated as a placeholder, because that
 /// is never JSON syntax.
-fn answer(value: &str, known: &[String]) -> Result<(), GrammarError> {
+fn check_response_template(value: &str, known: &[String]) -> Result<(), GrammarError> {
     if value.len() > 4000 {
-        return wrong("the value must be at most 4000 bytes long");
+        return grammar_error("the value must be at most 4000 bytes long");
     }
     let is_word = |name: &&str| {
         let is_part = |byte: u8| byte.is_ascii_alphanumeric() || b"-_".contains(&byte);
@@ -534,8 +542,8 @@ fn answer(value: &str, known: &[String]) -> Result<(), GrammarError> {
     let words = words.filter_map(|piece| Some(piece.split_once('}')?.0));
     for name in words.filter(is_word) {
         if !known.iter().any(|known| known == name) {
-            let what = "the value contains an unknown placeholder";
-            return unknown(what, name, "placeholders", known.to_vec());
+            let message = "the value contains an unknown placeholder";
+            return unknown(message, name, "placeholders", known.to_vec());
         }
     }
     Ok(())

@@ -44,7 +44,7 @@ pub(super) use verdict::verdict;
 const DELIVERY: &str = "hookgate:provider/delivery@1.0.0";
 
 /// Base fuel cost of every host call, in addition to the cost per byte.
-const CALL: u64 = 200;
+const FUEL_PER_CALL: u64 = 200;
 /// Fuel cost of each list item, in addition to the cost per byte.
 const ITEM: usize = 64;
 /// Fuel cost of each item of a sorted list. Sorting the longest allowed list takes about 16 comparisons per item.
@@ -70,7 +70,7 @@ pub(super) struct CallState {
     /// Whether any verification has succeeded.
     verified: bool,
     /// The messages that were successfully verified.
-    fitted: Vec<Vec<wit::Segment>>,
+    verified_messages: Vec<Vec<wit::Segment>>,
     /// Whether a verified message included the body. `body_digested` records whether the plugin requested a digest of
     /// the body.
     holds_body: bool,
@@ -88,7 +88,7 @@ pub(super) struct CallState {
     pub(super) confirm: Option<String>,
     /// The verifications that the plugin requested. They are recorded only in a dry run (`WasmPlugin::rehearse`), not
     /// for real deliveries.
-    pub(super) asked: Option<Vec<VerifyRequest>>,
+    pub(super) verify_requests: Option<Vec<VerifyRequest>>,
     logged: u32,
 }
 
@@ -109,10 +109,10 @@ impl CallState {
             delivery,
             decoded,
             setup,
-            guard: GrowthLimiter::new(limits.of_body(bytes).memory, limits.table_elements),
+            guard: GrowthLimiter::new(limits.for_body(bytes).memory, limits.table_elements),
             matched: None,
             verified: false,
-            fitted: Vec::new(),
+            verified_messages: Vec::new(),
             holds_body: false,
             body_digested: false,
             uncharged: 0,
@@ -120,7 +120,7 @@ impl CallState {
             tokens: Vec::new(),
             token_refused: None,
             confirm: None,
-            asked: None,
+            verify_requests: None,
             logged: 0,
         }
     }
@@ -179,19 +179,19 @@ impl CallState {
         let source = &self.setup.label;
         let delivery = self.delivery.id;
         if let Some(line) = self.setup.line().filter(|_| !delivery.is_nil()) {
-            let left_out = line.left_out;
+            let omitted = line.suppressed;
             tracing::info!(
                 target: LOG_TARGET,
-                 %source, %delivery, %reason, left_out,
+                 %source, %delivery, %reason, left_out = omitted,
                 "the body is not decoded, so the event id, type and ordering key cannot be read from it"
             );
         }
         None
     }
 
-    fn note(&mut self, asked: impl FnOnce() -> VerifyRequest) {
-        if let Some(all) = &mut self.asked {
-            all.push(asked());
+    fn record_request(&mut self, make_request: impl FnOnce() -> VerifyRequest) {
+        if let Some(all) = &mut self.verify_requests {
+            all.push(make_request());
         }
     }
 }
@@ -258,7 +258,7 @@ type HostResult<T> = wasmtime::Result<(T,)>;
 /// Charges fuel for one host call and for `bytes`, which counts the call's arguments (already copied) and the data that
 /// the call is about to process.
 fn charge(context: &mut CallContext<'_>, bytes: usize) -> wasmtime::Result<()> {
-    let cost = CALL.saturating_add(bytes as u64);
+    let cost = FUEL_PER_CALL.saturating_add(bytes as u64);
     let left = context.get_fuel()?;
     let Some(left) = left.checked_sub(cost) else {
         context.set_fuel(0)?;
@@ -494,8 +494,8 @@ fn add_handshake(linker: &mut Linker<CallState>) -> wasmtime::Result<()> {
             charge(&mut cx, url.len())?;
             let call = cx.data_mut();
             if !call.verified || call.confirm.is_some() {
-                let what = "`confirm` was called twice, or before a successful verification";
-                return Err(refused(what.into()).into());
+                let message = "`confirm` was called twice, or before a successful verification";
+                return Err(rejection_fault(message.into()).into());
             }
             let remote = call.setup.remote.as_ref();
             let approved = remote.is_some_and(|remote| remote.is_approved(&url));
@@ -505,8 +505,8 @@ fn add_handshake(linker: &mut Linker<CallState>) -> wasmtime::Result<()> {
     )
 }
 
-fn refused(what: String) -> PluginFault {
-    PluginFault::Refused { what }
+fn rejection_fault(message: String) -> PluginFault {
+    PluginFault::Rejected { what: message }
 }
 
 fn external_url(call: &CallState) -> Option<String> {
@@ -537,8 +537,8 @@ fn pairs(text: &[u8]) -> Vec<wit::Pair> {
 type WitLookupResult = Result<Option<wit::JsonValue>, wit::JsonError>;
 
 fn lookup(document: &[u8], pointer: String) -> WitLookupResult {
-    let mut looked = lookup_all(document, &[pointer]);
-    looked.pop().unwrap_or(Ok(None))
+    let mut lookup_result = lookup_all(document, &[pointer]);
+    lookup_result.pop().unwrap_or(Ok(None))
 }
 
 fn lookup_all(document: &[u8], pointers: &[String]) -> Vec<WitLookupResult> {
@@ -554,9 +554,9 @@ fn lookup_all(document: &[u8], pointers: &[String]) -> Vec<WitLookupResult> {
         LookupError::DuplicateKey => wit::JsonError::DuplicateKey,
         LookupError::BadPointer => wit::JsonError::BadPointer,
     };
-    let looked = json::lookup(document, pointers).into_iter();
-    looked
-        .map(|looked| looked.map(|found| found.map(value)).map_err(error))
+    let lookup_result = json::lookup(document, pointers).into_iter();
+    lookup_result
+        .map(|lookup_result| lookup_result.map(|found| found.map(value)).map_err(error))
         .collect()
 }
 
@@ -568,9 +568,9 @@ fn log(call: &CallState, level: Level, line: &str) {
     // Debug lines are not rate-limited, because an operator who enables them wants to see them all.
     let right = match level {
         Level::Debug => Some(None),
-        Level::Info | Level::Warn => call.setup.line().map(|line| line.left_out),
+        Level::Info | Level::Warn => call.setup.line().map(|line| line.suppressed),
     };
-    let Some(left_out) = right else {
+    let Some(omitted) = right else {
         return;
     };
     let cut = line.floor_char_boundary(LOG_BYTES);
@@ -579,7 +579,11 @@ fn log(call: &CallState, level: Level, line: &str) {
     let line = line[..cut].escape_debug();
     match level {
         Level::Debug => tracing::debug!(target: "plugin", %source, %delivery, "{line}"),
-        Level::Info => tracing::info!(target: "plugin", %source, %delivery, left_out, "{line}"),
-        Level::Warn => tracing::warn!(target: "plugin", %source, %delivery, left_out, "{line}"),
+        Level::Info => {
+            tracing::info!(target: "plugin", %source, %delivery, left_out = omitted, "{line}");
+        }
+        Level::Warn => {
+            tracing::warn!(target: "plugin", %source, %delivery, left_out = omitted, "{line}");
+        }
     }
 }

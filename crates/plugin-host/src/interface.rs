@@ -44,8 +44,8 @@ impl SourceSetup {
     /// before it.
     pub(crate) fn line(&self) -> Option<LogPermit> {
         match &self.lines {
-            Some(place) => place.permit(),
-            None => Some(LogPermit { left_out: None }),
+            Some(log_site) => log_site.permit(),
+            None => Some(LogPermit { suppressed: None }),
         }
     }
 }
@@ -105,7 +105,7 @@ pub trait Plugin: Send + Sync {
     }
 
     /// Checks a source's configuration by running the plugin on a sample delivery that the gateway generates.
-    fn try_out(&self, _: &Arc<SourceSetup>) -> TrialResult {
+    fn run_trial(&self, _: &Arc<SourceSetup>) -> TrialResult {
         TrialResult::Unknown
     }
 }
@@ -114,14 +114,14 @@ pub trait Plugin: Send + Sync {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum TrialResult {
     /// The plugin accepted the sample, signed with the source's secrets.
-    Fits,
+    Passed,
     /// The check is inconclusive: only the provider can sign the sample, or the source's options require a different
     /// request.
     Unknown,
     /// No delivery can ever be accepted. The text names an option and describes the problem.
     Misconfigured(String),
     /// The plugin rejected the sample from its own manifest, for the given reason.
-    Refused(String),
+    Rejected(String),
     /// The plugin mistakes the sample, with or without its signature, for a handshake. Contains the name of the option
     /// that causes this.
     Handshake(&'static str),
@@ -144,7 +144,7 @@ pub fn misconfigured(reason: &str) -> Option<&str> {
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Explanation {
     /// The change that would make the signature match, if one was found.
-    pub would_fit: Option<String>,
+    pub would_match: Option<String>,
     /// Whether the signature covers the request path, which a proxy may have rewritten.
     pub signs_path: bool,
     /// The reason why the body could not be decompressed, if that failed.

@@ -48,7 +48,7 @@ const BYTE_ORDER_MARK: &[u8] = b"\xef\xbb\xbf";
 pub fn lookup(document: &[u8], pointers: &[impl AsRef<str>]) -> Vec<LookupResult> {
     let value = |found: PointerState| match found {
         PointerState::BadPointer => Err(LookupError::BadPointer),
-        PointerState::Twice => Err(LookupError::DuplicateKey),
+        PointerState::Duplicate => Err(LookupError::DuplicateKey),
         PointerState::Malformed => Err(LookupError::Malformed),
         PointerState::Nothing => Ok(None),
         PointerState::At(range) => value(&document[range]).map(Some),
@@ -73,9 +73,11 @@ pub(crate) fn lookup_each<'a>(
 fn spans(document: &[u8], pointers: &[impl AsRef<str>]) -> Vec<Range<usize>> {
     let mut all = Vec::new();
     let found = find(document, pointers, Some(&mut all));
-    let is_sure = |pointer: &usize| matches!(found[*pointer], PointerState::At(_));
-    let sure = all.into_iter().filter(|(pointer, _)| is_sure(pointer));
-    sure.map(|(_, span)| span).collect()
+    let is_unambiguous = |pointer: &usize| matches!(found[*pointer], PointerState::At(_));
+    let unambiguous = all
+        .into_iter()
+        .filter(|(pointer, _)| is_unambiguous(pointer));
+    unambiguous.map(|(_, span)| span).collect()
 }
 
 /// Removes the object members or array elements that the pointers refer to, and returns the remaining slices of the
@@ -161,7 +163,7 @@ enum PointerState {
     At(Range<usize>),
     BadPointer,
     /// A key on the pointer's path occurs twice in the same object.
-    Twice,
+    Duplicate,
     /// The document is not exactly one JSON value.
     Malformed,
 }
@@ -321,7 +323,7 @@ impl<'p> DocumentWalk<'_, 'p, '_> {
     fn record(&mut self, ends: Vec<usize>, start: usize) {
         for pointer in ends {
             // A duplicate-key error takes precedence over any value that is found.
-            if !matches!(self.found[pointer], PointerState::Twice) {
+            if !matches!(self.found[pointer], PointerState::Duplicate) {
                 self.found[pointer] = PointerState::At(start..self.text.at);
                 if let Some(all) = &mut self.all {
                     all.push((pointer, start..self.text.at));
@@ -353,9 +355,9 @@ impl<'p> DocumentWalk<'_, 'p, '_> {
             } else {
                 let index = open.count - 1;
                 let takes_all = self.all.is_some();
-                let is_it =
+                let is_match =
                     |path: &str| is_index(token(path), index) || (takes_all && token(path) == "*");
-                let leading = open.wanted.iter().filter(|(_, path)| is_it(path));
+                let leading = open.wanted.iter().filter(|(_, path)| is_match(path));
                 Some(NextToken::Value(
                     leading
                         .map(|(pointer, path)| (*pointer, after(path)))
@@ -377,7 +379,7 @@ impl<'p> OpenContainer<'p> {
                 continue;
             }
             if self.seen.contains(pointer) {
-                found[*pointer] = PointerState::Twice;
+                found[*pointer] = PointerState::Duplicate;
             } else {
                 self.seen.push(*pointer);
                 leading.push((*pointer, after(path)));
@@ -424,7 +426,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_there_is_none_whatever_stands_in_the_way() {
+    fn a_missing_path_always_returns_none() {
         let document = br#"{"a":1,"b":"s","c":[1],"d":true,"e":null,"f":-1.5}"#;
         for pointer in [
             "/x", "/a/x", "/b/x", "/c/1", "/c/00", "/c/-", "/c/x", "/d/x", "/e/x", "/f/x", "/",
@@ -477,8 +479,12 @@ mod tests {
             );
         }
         for value in ["{\"a\":\"\u{1}\"}", r#"{"a":"\ud83d"}"#, r#"{"a":"\x"}"#] {
-            let looked = lookup(value.as_bytes(), "/a");
-            assert_eq!(looked, Err(LookupError::Malformed), "{value}: no text");
+            let lookup_result = lookup(value.as_bytes(), "/a");
+            assert_eq!(
+                lookup_result,
+                Err(LookupError::Malformed),
+                "{value}: no text"
+            );
         }
         for value in [b"{\"a\":\"\xff\"}".as_slice(), b"{\"a\":[\"\xff\"]}"] {
             assert_eq!(lookup(value, "/a"), Err(LookupError::Malformed));
@@ -486,8 +492,8 @@ mod tests {
     }
 
     #[test]
-    fn what_nobody_asks_for_may_hold_any_bytes_in_its_strings() {
-        for beside in [
+    fn unrequested_strings_may_contain_any_bytes() {
+        for sibling in [
             b"\"\\ud83d\":1".as_slice(),
             b"\"b\":\"cut \\ud83d\"",
             b"\"b\":\"a\x00b\"",
@@ -497,7 +503,7 @@ mod tests {
             b"\"b\":1e999999",
             b"\"b\":-0.5e+3",
         ] {
-            let document = [b"{", beside, b",\"id\":\"u1\"}"].concat();
+            let document = [b"{", sibling, b",\"id\":\"u1\"}"].concat();
             let shown = String::from_utf8_lossy(&document);
             assert_eq!(lookup(&document, "/id"), text("u1"), "{shown}");
         }
@@ -514,23 +520,23 @@ mod tests {
 
     #[test]
     fn neither_deep_documents_nor_deep_pointers_cost_any_stack() {
-        let deep = |depth: usize| "[".repeat(depth) + &"]".repeat(depth);
+        let nested = |depth: usize| "[".repeat(depth) + &"]".repeat(depth);
         let pointer = "/0".repeat(99_999);
-        let looked = lookup(deep(100_000).as_bytes(), &pointer);
-        assert_eq!(looked, Ok(Some(JsonValue::Raw("[]".into()))));
-        assert_eq!(lookup(deep(100_000).as_bytes(), "/1"), Ok(None));
+        let lookup_result = lookup(nested(100_000).as_bytes(), &pointer);
+        assert_eq!(lookup_result, Ok(Some(JsonValue::Raw("[]".into()))));
+        assert_eq!(lookup(nested(100_000).as_bytes(), "/1"), Ok(None));
         let open = "[".repeat(100_000);
         assert_eq!(
             lookup(open.as_bytes(), &pointer),
             Err(LookupError::Malformed)
         );
         let mixed = format!("{}1{}", r#"{"a":["#.repeat(50_000), "]}".repeat(50_000));
-        let looked = lookup(mixed.as_bytes(), &"/a/0".repeat(50_000));
-        assert_eq!(looked, Ok(Some(JsonValue::Number("1".into()))));
+        let lookup_result = lookup(mixed.as_bytes(), &"/a/0".repeat(50_000));
+        assert_eq!(lookup_result, Ok(Some(JsonValue::Number("1".into()))));
     }
 
     #[test]
-    fn spans_are_where_values_stand_and_nothing_that_is_not_sure() {
+    fn spans_locate_only_unambiguous_values() {
         let document = br#"{ "a" : "x\"y" , "b":[10, {"c":null}], "d":1, "d":2 }"#;
         let pointers = ["/a", "/b/1/c", "/b/0", "/d", "/e", "bad"];
         let texts: Vec<_> = spans(document, &pointers)
@@ -541,7 +547,7 @@ mod tests {
     }
 
     #[test]
-    fn a_star_names_every_element_where_all_are_looked_for() {
+    fn a_wildcard_selects_every_element_when_finding_all_matches() {
         let document = br#"[{"n":1,"a":2},{"n":3},{"m":4},5]"#;
         let texts: Vec<_> = spans(document, &["/*/n"])
             .into_iter()
@@ -583,7 +589,7 @@ mod tests {
     }
 
     #[test]
-    fn pointers_that_are_not_rfc_6901_are_refused() {
+    fn pointers_that_are_not_rfc_6901_are_rejected() {
         for pointer in ["a", "/~", "/~2", "/a~"] {
             assert_eq!(
                 lookup(b"{}", pointer),
@@ -594,7 +600,7 @@ mod tests {
     }
 
     #[test]
-    fn many_pointers_find_what_each_finds_alone() {
+    fn a_batch_lookup_matches_individual_lookups() {
         let pointers = [
             "/a", "/a/b", "/a/b/c", "/d/1/e", "/d/1", "/d/00", "/d/+1", "/n", "/n/x", "", "/0/a",
             "/a/b", "bad", "/~2",
@@ -608,8 +614,8 @@ mod tests {
             "",
         ] {
             let together = lookup_all(document.as_bytes(), &pointers);
-            let alone = pointers.map(|pointer| lookup(document.as_bytes(), pointer));
-            assert_eq!(together, alone, "{document}");
+            let individual = pointers.map(|pointer| lookup(document.as_bytes(), pointer));
+            assert_eq!(together, individual, "{document}");
         }
         let malformed = lookup_all(br#"{"a":{"b":1,"b":2},"d":[1,2"#, &pointers);
         assert!(malformed.iter().all(Result::is_err), "{malformed:?}");

@@ -68,7 +68,7 @@ pub enum KeyLookupError {
     /// The document is not cached and must be fetched first.
     Needed(DocumentKey),
     /// The key is not acceptable for the given reason, so a delivery that claims to be signed with it is not authentic.
-    Refused(String),
+    Rejected(String),
     /// The key is temporarily unavailable for the given reason, so the delivery cannot be verified now.
     Unavailable(String),
 }

@@ -47,10 +47,10 @@ pub use manifest::{ChallengeSpec, Manifest, SignedBody};
 pub use sandbox::{Sandbox, SandboxError, WasmPlugin};
 
 /// Maximum size in bytes of a body that [`without_coding`] decompresses.
-const MOST_DECODED: usize = 64 << 20;
+const MAX_DECODED_BYTES: usize = 64 << 20;
 
 /// Decompresses a body according to its `Content-Encoding` header. Returns `None` if the body is not compressed or
 /// cannot be decompressed.
 pub fn without_coding(headers: &http::HeaderMap, body: &bytes::Bytes) -> Option<bytes::Bytes> {
-    host::decoded(headers, body, MOST_DECODED)?.ok()
+    host::decoded(headers, body, MAX_DECODED_BYTES)?.ok()
 }

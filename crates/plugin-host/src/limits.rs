@@ -39,47 +39,47 @@ const RUNTIME_TABLE: usize = 16_384;
 
 /// Additional fuel per byte of the body. In measurements, the most expensive built-in plugins were those that sort form
 /// fields: they use about 60 units per byte when the fields are short.
-const FUEL_A_BYTE: u64 = 160;
+const FUEL_PER_BYTE: u64 = 160;
 /// The number of copies of the body that the memory and output limits allow for. A plugin may read the body, decode it,
 /// and assemble the signed message from it.
 const COPIES: usize = 6;
 /// The size to which a source can raise its own limit. Sandboxes reserve only address space for it.
 const MAX_SOURCE_BODY: usize = 32 << 20;
 /// Additional wall-clock time per megabyte of the body, enough even for a busy machine.
-const LONGER_A_MEGABYTE: Duration = Duration::from_millis(500);
+const EXTRA_TIME_PER_MEGABYTE: Duration = Duration::from_millis(500);
 /// The body size from which running out of fuel or memory may be the sender's fault. With a smaller body, only a faulty
 /// plugin exceeds the limits.
-const COSTLY_FROM: usize = 64 << 10;
+const COSTLY_BODY_THRESHOLD: usize = 64 << 10;
 
 impl SandboxLimits {
     /// Returns the memory that a sandbox needs for the largest allowed body.
-    pub(super) fn most_memory(&self) -> usize {
+    pub(super) fn max_memory(&self) -> usize {
         self.memory
             .saturating_add(self.max_body.max(MAX_SOURCE_BODY).saturating_mul(COPIES))
     }
 
     /// Returns the limits for a delivery whose body has `bytes` bytes.
-    pub(super) fn of_body(&self, bytes: usize) -> CallLimits {
+    pub(super) fn for_body(&self, bytes: usize) -> CallLimits {
         let megabytes = u32::try_from(bytes >> 20).unwrap_or(u32::MAX);
         CallLimits {
             body: bytes,
             fuel: self
                 .fuel
-                .saturating_add((bytes as u64).saturating_mul(FUEL_A_BYTE)),
+                .saturating_add((bytes as u64).saturating_mul(FUEL_PER_BYTE)),
             memory: self
                 .memory
                 .saturating_add(bytes.saturating_mul(COPIES))
-                .min(self.most_memory()),
+                .min(self.max_memory()),
             output: self.output.saturating_add(bytes.saturating_mul(COPIES)),
             wall_clock: self
                 .wall_clock
-                .saturating_add(LONGER_A_MEGABYTE.saturating_mul(megabytes)),
+                .saturating_add(EXTRA_TIME_PER_MEGABYTE.saturating_mul(megabytes)),
         }
     }
 
     /// Returns the default limits. `runtimes` allows plugins that bundle a language runtime, and raises the table limit
     /// for them.
-    pub fn of(runtimes: bool) -> Self {
+    pub fn new(runtimes: bool) -> Self {
         let plain = Self::default();
         Self {
             runtimes,
@@ -124,20 +124,20 @@ pub(super) struct CallLimits {
 pub(super) struct GrowthLimiter {
     memory: Quota,
     table_elements: Quota,
-    refused: Option<PluginFault>,
+    fault: Option<PluginFault>,
 }
 
 /// The limit and the current usage of one resource.
 struct Quota {
-    what: &'static str,
+    resource: &'static str,
     limit: usize,
     used: usize,
 }
 
 impl Quota {
-    fn of(limit: usize, what: &'static str) -> Self {
+    fn new(limit: usize, resource: &'static str) -> Self {
         Self {
-            what,
+            resource,
             limit,
             used: 0,
         }
@@ -149,13 +149,17 @@ impl Quota {
         if maximum.is_some_and(|maximum| to > maximum) {
             return Ok(());
         }
-        let asked = self.used.saturating_add(to.saturating_sub(from));
-        if asked > self.limit {
-            let what = self.what;
+        let requested = self.used.saturating_add(to.saturating_sub(from));
+        if requested > self.limit {
+            let resource = self.resource;
             let limit = self.limit;
-            return Err(PluginFault::OutOfMemory { what, asked, limit });
+            return Err(PluginFault::OutOfMemory {
+                what: resource,
+                requested,
+                limit,
+            });
         }
-        self.used = asked;
+        self.used = requested;
         Ok(())
     }
 }
@@ -163,9 +167,9 @@ impl Quota {
 impl GrowthLimiter {
     pub(super) fn new(memory: usize, table_elements: usize) -> Self {
         Self {
-            memory: Quota::of(memory, "bytes of memory"),
-            table_elements: Quota::of(table_elements, "table elements"),
-            refused: None,
+            memory: Quota::new(memory, "bytes of memory"),
+            table_elements: Quota::new(table_elements, "table elements"),
+            fault: None,
         }
     }
 
@@ -178,9 +182,9 @@ impl GrowthLimiter {
         self.memory.used
     }
 
-    fn allow(&mut self, taken: Result<(), PluginFault>) -> bool {
-        let allowed = taken.is_ok();
-        self.refused = taken.err().or(self.refused.take());
+    fn allow(&mut self, result: Result<(), PluginFault>) -> bool {
+        let allowed = result.is_ok();
+        self.fault = result.err().or(self.fault.take());
         allowed
     }
 }
@@ -192,8 +196,8 @@ impl ResourceLimiter for GrowthLimiter {
         to: usize,
         maximum: Option<usize>,
     ) -> wasmtime::Result<bool> {
-        let taken = self.memory.take(from, to, maximum);
-        Ok(self.allow(taken))
+        let result = self.memory.take(from, to, maximum);
+        Ok(self.allow(result))
     }
 
     fn table_growing(
@@ -202,8 +206,8 @@ impl ResourceLimiter for GrowthLimiter {
         to: usize,
         maximum: Option<usize>,
     ) -> wasmtime::Result<bool> {
-        let taken = self.table_elements.take(from, to, maximum);
-        Ok(self.allow(taken))
+        let result = self.table_elements.take(from, to, maximum);
+        Ok(self.allow(result))
     }
 }
 
@@ -217,10 +221,10 @@ pub(super) fn fault(
     if let Some(fault) = error.downcast_ref::<PluginFault>() {
         return fault.clone();
     }
-    let fault = own_fault(error, limits, guard);
+    let fault = classify_fault(error, limits, guard);
     match fault {
         PluginFault::OutOfFuel { .. } | PluginFault::OutOfMemory { .. }
-            if limits.body >= COSTLY_FROM =>
+            if limits.body >= COSTLY_BODY_THRESHOLD =>
         {
             let reason = format!("{fault}, with a body of {} bytes", limits.body);
             PluginFault::Exhausted { reason }
@@ -229,21 +233,21 @@ pub(super) fn fault(
     }
 }
 
-pub(super) fn own_fault(
+pub(super) fn classify_fault(
     error: &wasmtime::Error,
     limits: &CallLimits,
     guard: &GrowthLimiter,
 ) -> PluginFault {
-    match (error.downcast_ref::<Trap>(), &guard.refused) {
+    match (error.downcast_ref::<Trap>(), &guard.fault) {
         (Some(Trap::OutOfFuel), _) => PluginFault::OutOfFuel { limit: limits.fuel },
         (Some(Trap::Interrupt), _) => PluginFault::WallClock {
             limit: limits.wall_clock,
         },
-        (_, Some(refused)) => refused.clone(),
+        (_, Some(fault)) => fault.clone(),
         (Some(trap), None) => PluginFault::Trap {
             reason: trap.to_string(),
         },
-        (None, None) => PluginFault::Refused {
+        (None, None) => PluginFault::Rejected {
             what: format!("{error:#}"),
         },
     }

@@ -376,9 +376,10 @@ impl Manifest {
             option("header"),
         ) {
             (Some(algorithms), ..) => format!("JSON Web Token, {algorithms}"),
-            (None, Some(place), ..) => {
-                let places = super::grammar::places(place).map(|one| one.replacen(':', " ", 1));
-                format!("token in {}", places.collect::<Vec<_>>().join(" or "))
+            (None, Some(locator), ..) => {
+                let locators =
+                    super::grammar::split_locators(locator).map(|one| one.replacen(':', " ", 1));
+                format!("token in {}", locators.collect::<Vec<_>>().join(" or "))
             }
             (None, None, Some(signed), Some(header)) => {
                 let algorithm = option("algorithm").unwrap_or_default();
@@ -432,8 +433,8 @@ impl Manifest {
         let header = self.signature_header.as_deref()?;
         match header.strip_prefix("option:") {
             Some(option) => {
-                let place = options.get(option)?;
-                let name = place.strip_prefix("header:").unwrap_or(place);
+                let locator = options.get(option)?;
+                let name = locator.strip_prefix("header:").unwrap_or(locator);
                 (!name.contains(':')).then(|| name.to_owned())
             }
             None => Some(header.to_owned()),
@@ -458,16 +459,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_status_for_accepted_events_that_is_no_2xx_is_refused() {
+    fn a_non_2xx_accepted_status_is_rejected() {
         let parse = |status: u16| {
             let json =
                 format!(r#"{{"v":1,"name":"acme","version":"1","accepted_status":{status}}}"#);
             Manifest::parse(&json)
         };
         assert_eq!(parse(204).unwrap().accepted_status, Some(204));
-        let refused = parse(503).unwrap_err().to_string();
+        let rejection = parse(503).unwrap_err().to_string();
         assert_eq!(
-            refused,
+            rejection,
             "the manifest's accepted_status is 503, which is not 2xx"
         );
     }
@@ -481,7 +482,7 @@ mod tests {
     }
 
     #[test]
-    fn a_day_that_is_none_is_refused() {
+    fn an_invalid_date_is_rejected() {
         let parse = |day: &str| {
             let json = format!(r#"{{"v":1,"name":"acme","version":"1","checked":"{day}"}}"#);
             Manifest::parse(&json)
@@ -491,9 +492,9 @@ mod tests {
             Some("2026-12-31")
         );
         for day in ["2026-13-01", "31.12.2026", "2026-12-31T10:00:00Z", ""] {
-            let refused = parse(day).unwrap_err().to_string();
+            let rejection = parse(day).unwrap_err().to_string();
             assert_eq!(
-                refused,
+                rejection,
                 format!(
                     "the manifest's `checked` is {day:?}, which is not a valid date\nhint: write it as \"2026-12-31\""
                 )

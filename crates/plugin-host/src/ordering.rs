@@ -56,7 +56,7 @@ impl KeyLocator {
         });
         grammar
             .check(text)
-            .map_err(|error| KeyLocatorError::Syntax(error.what))?;
+            .map_err(|error| KeyLocatorError::Syntax(error.message))?;
         let all = alternatives(text);
         if all.len() > MAX_ALTERNATIVES {
             return Err(KeyLocatorError::TooMany);

@@ -65,14 +65,14 @@ impl Preset {
 
     /// Returns the provider's name, which defaults to the name of the underlying plugin.
     pub fn name(&self) -> &str {
-        let own = self.manifest.get("name").and_then(Value::as_str);
-        own.unwrap_or(&self.of)
+        let preset_value = self.manifest.get("name").and_then(Value::as_str);
+        preset_value.unwrap_or(&self.of)
     }
 
-    /// Builds the provider's manifest by applying the preset to the plugin's manifest `of`. The preset's options become
+    /// Builds the provider's manifest by applying the preset to the plugin's manifest `base`. The preset's options become
     /// the defaults.
-    pub fn manifest(&self, of: &Manifest) -> Result<Manifest, PresetError> {
-        let unknown = |option: &&String| !of.options.iter().any(|known| known.name == **option);
+    pub fn manifest(&self, base: &Manifest) -> Result<Manifest, PresetError> {
+        let unknown = |option: &&String| !base.options.iter().any(|known| known.name == **option);
         let mut named = self
             .options
             .keys()
@@ -80,21 +80,21 @@ impl Preset {
             .chain(self.guards.keys());
         if let Some(option) = named.find(unknown) {
             return Err(PresetError::NoOption {
-                plugin: of.name.clone(),
+                plugin: base.name.clone(),
                 option: option.clone(),
             });
         }
-        let mut json = of.json.clone();
+        let mut json = base.json.clone();
         // The plugin's review date and notes do not apply to this provider.
         json.remove("checked");
         json.remove("notes");
         json.extend(self.manifest.clone());
         let mut manifest = Manifest::parse(&serde_json::to_string(&json)?)?;
-        // Copy the options from the parsed manifest, not from its JSON, because `of` may itself come from a preset.
-        manifest.options.clone_from(&of.options);
+        // Copy the options from the parsed manifest, not from its JSON, because `base` may itself come from a preset.
+        manifest.options.clone_from(&base.options);
         for option in &mut manifest.options {
-            if let Some(own) = self.options.get(&option.name) {
-                option.default = Some(own.clone());
+            if let Some(preset_value) = self.options.get(&option.name) {
+                option.default = Some(preset_value.clone());
             }
             if self.required.contains(&option.name) {
                 option.required = true;
@@ -116,14 +116,14 @@ mod tests {
         "thin":true,
         "options":[{"name":"header","required":true},{"name":"encoding","default":"hex","grammar":{"enum":["hex"]}}]}"#;
 
-    fn made(preset: &str) -> Result<Manifest, PresetError> {
-        let of = Manifest::parse(GENERIC).unwrap();
-        Preset::parse(preset.as_bytes())?.manifest(&of)
+    fn preset_manifest(preset: &str) -> Result<Manifest, PresetError> {
+        let base = Manifest::parse(GENERIC).unwrap();
+        Preset::parse(preset.as_bytes())?.manifest(&base)
     }
 
     #[test]
-    fn a_preset_changes_what_it_names_and_keeps_the_rest() {
-        let manifest = made(
+    fn a_preset_overrides_only_the_fields_it_sets() {
+        let manifest = preset_manifest(
             r#"{"v":1,"name":"acme","version":"2","of":"generic","timeout_ms":100,"evidence":"reported",
                 "options":{"header":"X-Acme"}}"#,
         );
@@ -147,39 +147,42 @@ mod tests {
     #[test]
     fn an_option_that_a_preset_requires_has_no_default() {
         let text = r#"{"v":1,"name":"acme","version":"2","of":"generic","options":{},"required":["encoding"]}"#;
-        let encoding = &made(text).unwrap().options[1];
+        let encoding = &preset_manifest(text).unwrap().options[1];
         assert_eq!((encoding.required, &encoding.default), (true, &None));
     }
 
     #[test]
     fn a_preset_says_what_happens_without_an_option() {
         let preset = |option: &str| {
-            made(&format!(
+            preset_manifest(&format!(
                 r#"{{"v":1,"name":"acme","version":"2","of":"generic","options":{{}},"guards":{{"{option}":"anybody is"}}}}"#
             ))
         };
         let manifest = preset("header").unwrap();
         assert_eq!(manifest.options[0].guards.as_deref(), Some("anybody is"));
-        let refused = preset("haeder").unwrap_err().to_string();
-        assert!(refused.contains("no option `haeder`"), "{refused}");
+        let rejection = preset("haeder").unwrap_err().to_string();
+        assert!(rejection.contains("no option `haeder`"), "{rejection}");
     }
 
     #[test]
-    fn what_is_no_preset_is_told_by_its_reason() {
-        let refused = |text: &str| made(text).unwrap_err().to_string();
+    fn an_invalid_preset_is_rejected_with_a_reason() {
+        let rejection = |text: &str| preset_manifest(text).unwrap_err().to_string();
         assert!(
-            refused("{").starts_with("the file is not a valid preset: EOF"),
+            rejection("{").starts_with("the file is not a valid preset: EOF"),
             "{}",
-            refused("{")
+            rejection("{")
         );
-        assert!(refused(r#"{"of":"generic"}"#).contains("missing field `options`"));
+        assert!(rejection(r#"{"of":"generic"}"#).contains("missing field `options`"));
         let text = r#"{"v":1,"name":"acme","version":"2","of":"generic","options":{"haeder":"X"}}"#;
-        assert_eq!(refused(text), "the plugin `generic` has no option `haeder`");
+        assert_eq!(
+            rejection(text),
+            "the plugin `generic` has no option `haeder`"
+        );
         let text = r#"{"v":1,"name":"Acme","version":"2","of":"generic","options":{}}"#;
         assert!(
-            refused(text).contains("must consist of lower-case letters"),
+            rejection(text).contains("must consist of lower-case letters"),
             "{}",
-            refused(text)
+            rejection(text)
         );
     }
 }

@@ -21,7 +21,7 @@ use crate::delivery::url::Url;
 use crate::delivery::{CarriedSecret, Delivery, Verdict, redact};
 use crate::encoding::Encoding;
 
-pub(super) use self::trial::try_out;
+pub(super) use self::trial::run_trial;
 
 /// The values that are substituted into a sample.
 #[derive(Debug, Clone)]
@@ -93,7 +93,7 @@ pub enum SampleError {
     #[error(
         "the plugin rejects {what}: {reason}\nhint: change the request with `--header NAME:VALUE` or `--body FILE`"
     )]
-    Refused {
+    Rejected {
         /// A description of the sample that indicates whether it was signed.
         what: &'static str,
         /// The plugin's reason.
@@ -110,7 +110,7 @@ pub fn sign(
     setup: &Arc<SourceSetup>,
     draft: &SampleValues,
 ) -> Result<SampleRequest, SampleError> {
-    let filling = SampleBuilder::of(plugin.manifest(), setup, draft)?;
+    let filling = SampleBuilder::new(plugin.manifest(), setup, draft)?;
     signed(plugin, setup, draft, |signature| filling.request(signature))
 }
 
@@ -129,7 +129,7 @@ pub fn sign_again(
     let queries = manifest
         .sample
         .iter()
-        .filter_map(|it| Url::of(&it.target).query);
+        .filter_map(|it| Url::parse(&it.target).query);
     let pairs = queries.flat_map(|query| query.split('&').filter_map(|it| it.split_once('=')));
     headers.extend(pairs.map(|(name, value)| (format!("query:{name}"), value.to_owned())));
     headers.retain(|(_, value)| value.contains("{signature") || value.contains("{timestamp"));
@@ -140,7 +140,7 @@ pub fn sign_again(
         headers,
         body: None,
     };
-    let filling = SampleBuilder::of(manifest, setup, &draft)?;
+    let filling = SampleBuilder::new(manifest, setup, &draft)?;
     signed(plugin, setup, &draft, |signature| {
         let mut request = old.clone();
         let fill = |text: &str| filling.fill(text, signature);
@@ -158,8 +158,8 @@ fn signed(
     request: impl Fn(&dyn SignatureSource) -> Result<SampleRequest, SampleError>,
 ) -> Result<SampleRequest, SampleError> {
     let unsigned = request(&PlaceholderSignature)?;
-    let (handled, asked) = plugin.rehearse(&unsigned.delivery(draft), setup)?;
-    let Some(signature) = signature(asked)? else {
+    let (handled, verify_requests) = plugin.rehearse(&unsigned.delivery(draft), setup)?;
+    let Some(signature) = signature(verify_requests)? else {
         return accepted(unsigned, &handled.verdict, UNSIGNED);
     };
     let signed = request(&signature)?;
@@ -177,14 +177,14 @@ const UNSIGNED: &str = "its own sample";
 /// Returns the headers that the source's options refer to but the sample lacks. The timestamp header gets the time, and
 /// other headers get the id. Headers that would turn the request into a handshake are omitted.
 fn named_headers(manifest: &Manifest, setup: &SourceSetup) -> Vec<(String, String)> {
-    let given = |name: &str| setup.options.get(name).map(String::as_str);
+    let option_value = |name: &str| setup.options.get(name).map(String::as_str);
     let sample = manifest.sample.iter().flat_map(|sample| &sample.headers);
     let header = manifest.signature_header(&setup.options);
     let own = sample
         .map(|(name, _)| name.as_str())
         .chain(header.as_deref());
     let mut known: Vec<String> = own.map(str::to_ascii_lowercase).collect();
-    let units = given("timestamp_unit").unwrap_or_default();
+    let units = option_value("timestamp_unit").unwrap_or_default();
     let time = match units.split_ascii_whitespace().next() {
         None | Some("s") => "{timestamp}".to_owned(),
         Some(unit) => format!("{{timestamp:{unit}}}"),
@@ -198,7 +198,7 @@ fn named_headers(manifest: &Manifest, setup: &SourceSetup) -> Vec<(String, Strin
         .filter(|option| is_of_delivery(&option.name))
         .partition(|option| option.name == "timestamp");
     for option in times.into_iter().chain(others) {
-        let value = given(&option.name).unwrap_or_default();
+        let value = option_value(&option.name).unwrap_or_default();
         for header in option.grammar.headers(value) {
             if !known.contains(&header.to_ascii_lowercase()) {
                 known.push(header.to_ascii_lowercase());
@@ -212,16 +212,16 @@ fn named_headers(manifest: &Manifest, setup: &SourceSetup) -> Vec<(String, Strin
             }
         }
     }
-    let place = given("timestamp").map(|places| grammar::alternatives(places)[0]);
+    let locator = option_value("timestamp").map(|locators| grammar::alternatives(locators)[0]);
     named.extend(
-        place
+        locator
             .filter(|at| at.starts_with("query:"))
             .map(|at| (at.to_owned(), time)),
     );
     // The JSON Web Token sample always uses the same header, so add the header that the source's options specify.
-    let jwt = given("algorithms").and(given("token"));
+    let jwt = option_value("algorithms").and(option_value("token"));
     if let Some(header) =
-        jwt.and_then(|place| grammar::alternatives(place)[0].strip_prefix("header:"))
+        jwt.and_then(|locator| grammar::alternatives(locator)[0].strip_prefix("header:"))
     {
         named.push((header.to_owned(), "{option:prefix}{signature}".to_owned()));
     }
@@ -231,12 +231,12 @@ fn named_headers(manifest: &Manifest, setup: &SourceSetup) -> Vec<(String, Strin
 fn accepted(
     request: SampleRequest,
     verdict: &Verdict,
-    what: &'static str,
+    subject: &'static str,
 ) -> Result<SampleRequest, SampleError> {
     match verdict {
         Verdict::Accept(_) | Verdict::Respond(_) => Ok(request),
-        Verdict::Reject(rejection) => Err(SampleError::Refused {
-            what,
+        Verdict::Reject(rejection) => Err(SampleError::Rejected {
+            what: subject,
             reason: rejection.reason.clone(),
         }),
     }
@@ -244,10 +244,10 @@ fn accepted(
 
 /// Returns the first signature that the host can produce for the requested verifications, or `None` if the plugin
 /// requested none.
-fn signature(asked: Vec<VerifyRequest>) -> Result<Option<ValidSignature>, SampleError> {
+fn signature(verify_requests: Vec<VerifyRequest>) -> Result<Option<ValidSignature>, SampleError> {
     let mut obstacle = None;
-    for asked in asked {
-        let met = match asked {
+    for verify_requests in verify_requests {
+        let met = match verify_requests {
             VerifyRequest::Mac {
                 encoding,
                 fitting: Some(bytes),
@@ -275,10 +275,10 @@ fn signature(asked: Vec<VerifyRequest>) -> Result<Option<ValidSignature>, Sample
 /// string.
 fn options(manifest: &Manifest, setup: &SourceSetup) -> BTreeMap<String, String> {
     let default = |name: &str, default: &Option<String>| {
-        let given = setup.options.get(name).or(default.as_ref());
+        let option_value = setup.options.get(name).or(default.as_ref());
         (
             format!("{{option:{name}}}"),
-            given.cloned().unwrap_or_default(),
+            option_value.cloned().unwrap_or_default(),
         )
     };
     let all = manifest.options.iter();
@@ -330,7 +330,7 @@ struct SampleBuilder<'a> {
 }
 
 impl<'a> SampleBuilder<'a> {
-    fn of(
+    fn new(
         manifest: &'a Manifest,
         setup: &SourceSetup,
         draft: &'a SampleValues,
@@ -398,12 +398,12 @@ fn http_date(ms: u64) -> String {
 }
 
 fn not_http<'a, T, E>(
-    what: &'static str,
+    subject: &'static str,
     value: &'a str,
     read: impl Fn(&'a str) -> Result<T, E>,
 ) -> Result<T, SampleError> {
     read(value).map_err(|_| SampleError::NotHttp {
-        what,
+        what: subject,
         value: value.to_owned(),
     })
 }
@@ -413,15 +413,15 @@ impl SampleRequest {
     /// such as `query:NAME`.
     fn put(&mut self, values: &[(String, String)]) -> Result<(), SampleError> {
         let mut headers = HeaderMap::new();
-        for (place, value) in values {
-            let name = match place.split_once(':') {
+        for (locator, value) in values {
+            let name = match locator.split_once(':') {
                 Some(("query", name)) => {
                     self.put_parameter(name, value);
                     continue;
                 }
-                Some(("form" | "json", _)) => return Err(SampleError::InBody(place.clone())),
+                Some(("form" | "json", _)) => return Err(SampleError::InBody(locator.clone())),
                 Some(("header", name)) => name,
-                _ => place,
+                _ => locator,
             };
             let name = not_http("header", name, HeaderName::try_from)?;
             let value = not_http("header value", value, HeaderValue::try_from)?;

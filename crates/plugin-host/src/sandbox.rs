@@ -143,7 +143,7 @@ impl Sandbox {
     fn with_cache(limits: SandboxLimits, cache: Option<Cache>) -> Result<Self, SandboxError> {
         let reserve = |error: wasmtime::Error| SandboxError::Reserve {
             calls: limits.concurrent_calls,
-            memory: limits.most_memory(),
+            memory: limits.max_memory(),
             reason: format!("{error:#}"),
         };
         let mut config = Config::new();
@@ -181,7 +181,7 @@ impl Sandbox {
             manifest: Manifest::parse(r#"{"v":1,"name":"unknown","version":"0"}"#)?,
         };
         let json = {
-            let _turn = self.loading.lock().unwrap_or_else(PoisonError::into_inner);
+            let _guard = self.loading.lock().unwrap_or_else(PoisonError::into_inner);
             plugin.read_manifest().map_err(SandboxError::Manifest)?
         };
         plugin.manifest = Manifest::parse(&json)?;
@@ -209,7 +209,7 @@ impl Sandbox {
             Component::from_binary(&self.engine, bytes).map_err(|error| SandboxError::Invalid {
                 reason: format!("{error:#}"),
             })?;
-        let wasi = self.refuse_foreign_imports(&component, package)?;
+        let wasi = self.reject_foreign_imports(&component, package)?;
         let mut linker = Cow::Borrowed(linker);
         if !wasi.is_empty() {
             grant_nothing(linker.to_mut(), &component, &wasi).map_err(mismatch)?;
@@ -219,7 +219,7 @@ impl Sandbox {
 
     /// Returns the WASI interfaces that the component imports. Fails on any other import outside the plugin interface,
     /// and on WASI imports unless runtimes are enabled.
-    fn refuse_foreign_imports(
+    fn reject_foreign_imports(
         &self,
         component: &Component,
         package: &str,
@@ -308,7 +308,7 @@ fn pool(limits: &SandboxLimits) -> PoolingAllocationConfig {
         .max_memories_per_component(MEMORIES_PER_PLUGIN)
         .max_tables_per_component(tables)
         .max_tables_per_module(tables)
-        .max_memory_size(limits.most_memory())
+        .max_memory_size(limits.max_memory())
         .table_elements(limits.table_elements)
         // Zeroing the small memory of a plain plugin is cheaper than returning its pages to the operating system.
         .linear_memory_keep_resident(256 << 10)
@@ -317,22 +317,22 @@ fn pool(limits: &SandboxLimits) -> PoolingAllocationConfig {
 }
 
 fn open_cache(path: &std::path::Path) -> Result<Cache, SandboxError> {
-    let refused = |reason: String| SandboxError::Cache {
+    let rejection = |reason: String| SandboxError::Cache {
         path: path.to_owned(),
         reason,
     };
     hookgate_process::directory::create_private_directory(path)
-        .map_err(|error| refused(error.to_string()))?;
+        .map_err(|error| rejection(error.to_string()))?;
     // Wasmtime accepts only absolute paths.
     let absolute = path
         .canonicalize()
-        .map_err(|error| refused(error.to_string()))?;
+        .map_err(|error| rejection(error.to_string()))?;
     let mut config = CacheConfig::new();
     config.with_directory(absolute);
     // Disable recompression. By default wasmtime recompresses a cache entry at a higher level on its 256th use, which
     // needs more memory than the rest of a small gateway.
     config.with_optimized_compression_level(config.baseline_compression_level());
-    Cache::new(config).map_err(|error| refused(format!("{error:#}")))
+    Cache::new(config).map_err(|error| rejection(format!("{error:#}")))
 }
 
 /// Starts a thread that increments the engine's epoch every `TICK`, until the returned sender is dropped.
@@ -377,7 +377,7 @@ impl WasmPlugin {
     }
 
     fn store(&self, call: CallState) -> Result<Store<CallState>, PluginFault> {
-        let limits = self.limits.of_body(call.body_length());
+        let limits = self.limits.for_body(call.body_length());
         let mut store = Store::new(&self.engine, call);
         store.limiter(|call| &mut call.guard);
         limit_time_and_output(&mut store, &limits);
@@ -408,9 +408,9 @@ impl WasmPlugin {
         setup: &Arc<SourceSetup>,
     ) -> Result<(CallResult, Vec<VerifyRequest>), PluginFault> {
         let mut call = CallState::new(Arc::clone(delivery), Arc::clone(setup), &self.limits);
-        call.asked = Some(Vec::new());
+        call.verify_requests = Some(Vec::new());
         let (handled, mut call) = self.call(call)?;
-        Ok((handled, call.asked.take().unwrap_or_default()))
+        Ok((handled, call.verify_requests.take().unwrap_or_default()))
     }
 
     pub(super) fn call(&self, call: CallState) -> Result<(CallResult, CallState), PluginFault> {
@@ -444,7 +444,7 @@ impl WasmPlugin {
             confirm: call.confirm.take(),
             fuel: self
                 .limits
-                .of_body(call.body_length())
+                .for_body(call.body_length())
                 .fuel
                 .saturating_sub(left)
                 .saturating_add(call.uncharged),
@@ -455,7 +455,7 @@ impl WasmPlugin {
     /// Converts the error that ended a call into a fault.
     fn fault(&self, error: &wasmtime::Error, store: &mut Store<CallState>) -> PluginFault {
         let call = store.data();
-        let limits = self.limits.of_body(call.body_length());
+        let limits = self.limits.for_body(call.body_length());
         limits::fault(error, &limits, &call.guard)
     }
 }

@@ -34,7 +34,7 @@ impl Plugin for WasmPlugin {
         diagnose::explain(delivery, setup, fuel, rehearse)
     }
 
-    fn try_out(&self, setup: &Arc<SourceSetup>) -> TrialResult {
-        sample::try_out(self, setup)
+    fn run_trial(&self, setup: &Arc<SourceSetup>) -> TrialResult {
+        sample::run_trial(self, setup)
     }
 }

@@ -17,7 +17,7 @@ pub use captured::{CapturedError, CapturedRequest};
 pub use preset::write;
 
 /// Separators that providers put between the parts of a signed message.
-const BETWEEN: [&str; 10] = [".", "", ":", "\n", "|", "-", "_", "+", ",", "&"];
+const SEPARATORS: [&str; 10] = [".", "", ":", "\n", "|", "-", "_", "+", ",", "&"];
 
 const ENCODINGS: [(Encoding, &str); 3] = [
     (Encoding::Hex, "hex"),
@@ -104,7 +104,7 @@ pub fn find(request: &CapturedRequest, secret: &[u8]) -> Option<Proof> {
         .iter()
         .chain(&parameters)
         .find_map(|(name, value)| {
-            let texts = written(value);
+            let texts = signature_candidates(value);
             texts
                 .into_iter()
                 .find_map(|(text, bytes)| scheme(request, secret, name, &text, &bytes))
@@ -115,7 +115,7 @@ pub fn find(request: &CapturedRequest, secret: &[u8]) -> Option<Proof> {
 }
 
 /// Returns all substrings of a header value that may be a signature, each with its decoded bytes.
-fn written(value: &str) -> Vec<(SignatureCandidate, Vec<u8>)> {
+fn signature_candidates(value: &str) -> Vec<(SignatureCandidate, Vec<u8>)> {
     let lists = [',', ';', ' '].into_iter().filter(|c| value.contains(*c));
     let lists = lists.flat_map(|c| value.split(c).map(move |one| (Some(c), one.trim())));
     let elements = std::iter::once((None, value)).chain(lists);
@@ -174,10 +174,10 @@ fn scheme(
     });
     let keys: Vec<_> = keys.collect();
     let times = times(request, header, written);
-    let made = |algorithm,
-                form: &'static str,
-                parts: &[SignedPart<'_>],
-                time: Option<&TimestampCandidate>| MacScheme {
+    let make_proof = |algorithm,
+                      form: &'static str,
+                      parts: &[SignedPart<'_>],
+                      time: Option<&TimestampCandidate>| MacScheme {
         header: header.to_owned(),
         written: written.clone(),
         algorithm,
@@ -185,7 +185,7 @@ fn scheme(
         signed: parts.iter().map(|part| part.written.as_str()).collect(),
         time: time.cloned(),
     };
-    let fits = |mac, key: &Key, parts: &[SignedPart<'_>]| {
+    let matches = |mac, key: &Key, parts: &[SignedPart<'_>]| {
         let pieces: Vec<_> = parts.iter().map(|part| part.piece).collect();
         crypto::sign(mac, key, &pieces) == signature
     };
@@ -199,8 +199,8 @@ fn scheme(
         for body in &bodies {
             for parts in messages(request, header, body, time) {
                 for (key, form) in &keys {
-                    if fits(hmac, key, &parts) {
-                        return Some(made(hmac_name, form, &parts, time));
+                    if matches(hmac, key, &parts) {
+                        return Some(make_proof(hmac_name, form, &parts, time));
                     }
                 }
             }
@@ -209,8 +209,8 @@ fn scheme(
             };
             for parts in with_secret(body, time) {
                 for (key, form) in &keys {
-                    if fits(plain, key, &parts) {
-                        return Some(made(plain_name, form, &parts, time));
+                    if matches(plain, key, &parts) {
+                        return Some(make_proof(plain_name, form, &parts, time));
                     }
                 }
             }
@@ -263,7 +263,7 @@ fn messages<'a>(
             }
         }
         for order in orders {
-            all.extend(BETWEEN.iter().map(|between| joined(&order, between)));
+            all.extend(SEPARATORS.iter().map(|between| joined(&order, between)));
         }
     }
     all
@@ -300,7 +300,7 @@ fn with_secret<'a>(
         [time, secret, body].concat(),
     ];
     let all = orders.iter();
-    all.flat_map(|order| BETWEEN.iter().map(|between| joined(order, between)))
+    all.flat_map(|order| SEPARATORS.iter().map(|between| joined(order, between)))
         .collect()
 }
 
@@ -327,7 +327,7 @@ fn times(
         }
     }
     let parameters = request.parameters().into_iter();
-    all.extend(parameters.filter_map(|(place, value)| time(&value, place)));
+    all.extend(parameters.filter_map(|(location, value)| time(&value, location)));
     all
 }
 
@@ -350,7 +350,7 @@ fn time(text: &str, locator: String) -> Option<TimestampCandidate> {
 /// Searches the headers and the query for the secret itself.
 fn token(request: &CapturedRequest, secret: &[u8]) -> Option<Proof> {
     let secret = std::str::from_utf8(secret).ok()?;
-    let made = |locator: String, value: &str| {
+    let make_proof = |locator: String, value: &str| {
         let prefix = value.strip_suffix(secret)?;
         Some(Proof::Token {
             locator,
@@ -360,13 +360,13 @@ fn token(request: &CapturedRequest, secret: &[u8]) -> Option<Proof> {
     let headers = request.headers.iter();
     let header = headers
         .filter(|(_, value)| value.len() <= secret.len() + 16)
-        .find_map(|(name, value)| made(format!("header:{name}"), value));
+        .find_map(|(name, value)| make_proof(format!("header:{name}"), value));
     header.or_else(|| {
         let (_, query) = request.target.split_once('?')?;
         let pairs = query.split('&').filter_map(|pair| pair.split_once('='));
         pairs
             .filter(|(_, value)| *value == secret)
-            .find_map(|(name, value)| made(format!("query:{name}"), value))
+            .find_map(|(name, value)| make_proof(format!("query:{name}"), value))
     })
 }
 

@@ -45,8 +45,13 @@ impl Recordings {
 
     /// Saves a delivery to `source` (`TENANT/SOURCE`) and returns the file's path. Only the owner can read the file,
     /// because it contains the secret if the source authenticates with a token.
-    pub fn write(&mut self, source: &str, provider: &str, of: &Exchange) -> io::Result<PathBuf> {
-        let text = serde_json::to_string_pretty(&[RecordingFile::of(provider, of)])?;
+    pub fn write(
+        &mut self,
+        source: &str,
+        provider: &str,
+        exchange: &Exchange,
+    ) -> io::Result<PathBuf> {
+        let text = serde_json::to_string_pretty(&[RecordingFile::new(provider, exchange)])?;
         let text = escape::lines(&text) + "\n";
         let mut options = File::options();
         options.write(true).create_new(true).mode(0o600);
@@ -88,7 +93,7 @@ enum RecordedBody<'a> {
 }
 
 impl<'a> RecordingFile<'a> {
-    fn of(provider: &'a str, exchange: &'a Exchange) -> Self {
+    fn new(provider: &'a str, exchange: &'a Exchange) -> Self {
         let reply = exchange.reply.as_ref().ok();
         let (kind, expect) = reply.map_or((VectorKind::Webhook, Expectation::Valid), verdict);
         Self {
@@ -115,9 +120,9 @@ fn verdict(reply: &BufferedResponse) -> (VectorKind, Expectation) {
         return (VectorKind::Handshake, Expectation::Valid);
     }
     // A missing event id is rejected by the source, after the plugin has accepted the delivery as authentic.
-    let without_id = Outcome::Rejected(RejectKind::NoEventId).answer(None);
+    let without_id = Outcome::Rejected(RejectKind::NoEventId).into_response(None);
     // Detect a missing signature by the response body, because some providers get a status that makes them retry.
-    let unsigned = Outcome::Rejected(RejectKind::MissingSignature).answer(None);
+    let unsigned = Outcome::Rejected(RejectKind::MissingSignature).into_response(None);
     match reply.status.as_u16() {
         _ if reply.body == unsigned.body => (VectorKind::Webhook, Expectation::Invalid),
         400 | 401 | 405 | 415 if reply.body != without_id.body => {
@@ -138,8 +143,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_what_a_plugin_refuses_is_invalid() {
-        let answered = || hookgate_backend::delivery::Response {
+    fn only_deliveries_rejected_by_the_plugin_are_invalid() {
+        let make_response = || hookgate_backend::delivery::Response {
             status: None,
             headers: Vec::new(),
             body: "{}".into(),
@@ -147,9 +152,12 @@ mod tests {
         let event = VectorKind::Webhook;
         let invalid = (VectorKind::Webhook, Expectation::Invalid);
         for (outcome, expected) in [
-            (Outcome::Accepted(answered()), (event, Expectation::Valid)),
             (
-                Outcome::Handshake(answered()),
+                Outcome::Accepted(make_response()),
+                (event, Expectation::Valid),
+            ),
+            (
+                Outcome::Handshake(make_response()),
                 (VectorKind::Handshake, Expectation::Valid),
             ),
             (Outcome::Unavailable, (event, Expectation::Valid)),
@@ -161,13 +169,13 @@ mod tests {
             (Outcome::Rejected(RejectKind::Stale), invalid),
             (Outcome::Rejected(RejectKind::Media), invalid),
         ] {
-            let answer = outcome.answer(None);
-            let headers = answer.headers.iter();
+            let response = outcome.into_response(None);
+            let headers = response.headers.iter();
             let headers = headers.map(|(name, it)| (name.parse().unwrap(), it.parse().unwrap()));
             let reply = BufferedResponse {
-                status: answer.status.try_into().unwrap(),
+                status: response.status.try_into().unwrap(),
                 headers: headers.collect(),
-                body: answer.body,
+                body: response.body,
             };
             assert_eq!(verdict(&reply), expected, "{reply:?}");
         }

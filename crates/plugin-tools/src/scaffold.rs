@@ -75,10 +75,10 @@ pub enum ScaffoldError {
     )]
     Name(String),
     /// `--like` names an unknown template.
-    #[error("creating a plugin like {like:?}: there is no such template\nhint: start from one of {}", known.join(", "))]
+    #[error("creating a plugin like {template:?}: there is no such template\nhint: start from one of {}", known.join(", "))]
     Model {
         /// The requested template.
-        like: String,
+        template: String,
         /// The available templates.
         known: Vec<&'static str>,
     },
@@ -96,8 +96,12 @@ pub enum ScaffoldError {
 }
 
 /// Creates a crate for the plugin `name` in `directory`, which must not exist yet.
-pub fn write(directory: &Path, name: &str, like: Option<&str>) -> Result<(), ScaffoldError> {
-    let model = like.map(model).transpose()?;
+pub fn write(
+    directory: &Path,
+    name: &str,
+    template_name: Option<&str>,
+) -> Result<(), ScaffoldError> {
+    let model = template_name.map(model).transpose()?;
     check_target(directory, name)?;
     let named = |text: &str| text.replace("NAME", name);
     let mut files = vec![
@@ -179,10 +183,10 @@ pub fn write_transform(directory: &Path, name: &str) -> Result<(), ScaffoldError
         .try_for_each(|(path, text)| put(&directory.join(path), text))
 }
 
-fn model(like: &str) -> Result<&'static PluginTemplate, ScaffoldError> {
-    let found = MODELS.iter().find(|model| model.name == like);
+fn model(template_name: &str) -> Result<&'static PluginTemplate, ScaffoldError> {
+    let found = MODELS.iter().find(|model| model.name == template_name);
     found.ok_or_else(|| ScaffoldError::Model {
-        like: like.into(),
+        template: template_name.into(),
         known: MODELS.iter().map(|model| model.name).collect(),
     })
 }
@@ -196,7 +200,13 @@ fn texts<'a>(
         let text = file.contents_utf8().unwrap_or_default();
         (Path::new(at).join(file.path()), text.to_owned())
     });
-    Box::new(own.chain(directory.dirs().flat_map(move |below| texts(below, at))))
+    Box::new(
+        own.chain(
+            directory
+                .dirs()
+                .flat_map(move |subdirectory| texts(subdirectory, at)),
+        ),
+    )
 }
 
 fn put(path: &Path, text: &str) -> Result<(), ScaffoldError> {
@@ -310,28 +320,32 @@ fn pretty(value: &Value) -> String {
 mod tests {
     use super::*;
 
-    fn refused(directory: &Path, name: &str, like: Option<&str>) -> String {
-        write(directory, name, like).unwrap_err().to_string()
+    fn error_message(directory: &Path, name: &str, template_name: Option<&str>) -> String {
+        write(directory, name, template_name)
+            .unwrap_err()
+            .to_string()
     }
 
     #[test]
-    fn what_cannot_be_made_is_told_and_nothing_is_written() {
+    fn a_scaffold_error_is_reported_and_nothing_is_written() {
         let at = tempfile::tempdir().unwrap();
         let new = at.path().join("new");
-        assert!(refused(&new, "Acme Inc", None).contains("must consist of lower-case letters"));
-        let like = refused(&new, "acme", Some("gihub"));
         assert!(
-            like.ends_with(
+            error_message(&new, "Acme Inc", None).contains("must consist of lower-case letters")
+        );
+        let template_name = error_message(&new, "acme", Some("gihub"));
+        assert!(
+            template_name.ends_with(
                 "start from one of github, shopify, slack, standard-webhooks, stripe, twilio"
             ),
-            "{like}"
+            "{template_name}"
         );
         assert!(!new.exists());
-        assert!(refused(at.path(), "acme", None).contains("the path already exists"));
+        assert!(error_message(at.path(), "acme", None).contains("the path already exists"));
     }
 
     #[test]
-    fn the_crate_is_whole_and_a_plain_plugin_is_short() {
+    fn the_generated_crate_is_complete_and_a_plain_plugin_is_short() {
         let at = tempfile::tempdir().unwrap();
         let new = at.path().join("acme");
         write(&new, "acme", None).unwrap();

@@ -17,7 +17,7 @@ use std::sync::Arc;
 use hookgate_backend::delivery::Delivery;
 use hookgate_plugin_host::{Plugin, SourceSetup};
 
-use compare::{describe, hold_to_tolerance, objection};
+use compare::{apply_tolerance, describe, objection};
 use setup::{any_setup, delivery, setup};
 
 pub use explain::explain;
@@ -42,23 +42,23 @@ pub fn run_of(
     for (index, vector) in vectors.iter().enumerate() {
         let own = vector.recorded.as_ref().map(|_| &*plugin.manifest().name);
         if own.or(provider).is_some_and(|it| it != vector.provider) {
-            report.of_others += 1;
+            report.other_scheme_count += 1;
             continue;
         }
         if own.is_none() && !plugin.manifest().schemes.contains(&vector.scheme) {
             *report.skipped.entry(vector.scheme.clone()).or_default() += 1;
             continue;
         }
-        let (passed, what) = match run_one(plugin, vector, presets) {
-            Ok(what) => (true, what),
-            Err(what) => (false, what),
+        let (passed, description) = match run_one(plugin, vector, presets) {
+            Ok(description) => (true, description),
+            Err(description) => (false, description),
         };
         report.lines.push(VectorResult {
-            place: index + 1,
+            position: index + 1,
             scheme: vector.scheme.clone(),
             provider: vector.provider.clone(),
             passed,
-            what,
+            description,
         });
     }
     report
@@ -81,11 +81,11 @@ fn run_one(plugin: &dyn Plugin, vector: &Vector, presets: &OptionsFile) -> Resul
     let setup = any_setup(plugin.manifest(), vector, presets, &mut notes)?;
     let handled = plugin.handle(&Arc::new(delivery(vector)), &setup);
     let verdict = handled.map_err(|fault| fault.to_string())?.verdict;
-    let verdict = hold_to_tolerance(vector, verdict);
-    let what = [vec![describe(&verdict)], notes].concat().join("; ");
+    let verdict = apply_tolerance(vector, verdict);
+    let description = [vec![describe(&verdict)], notes].concat().join("; ");
     match objection(vector, &verdict, plugin.manifest().batch) {
-        None => Ok(what),
-        Some(objection) => Err(format!("{what}; {objection}")),
+        None => Ok(description),
+        Some(objection) => Err(format!("{description}; {objection}")),
     }
 }
 

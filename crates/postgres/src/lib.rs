@@ -44,7 +44,7 @@ pub use url_error::UrlError;
 const LIFETIME: Duration = Duration::from_mins(10);
 
 /// The idle time after which a connection is closed. A firewall may drop such a connection silently.
-const IDLE: Duration = Duration::from_mins(1);
+const IDLE_TIMEOUT: Duration = Duration::from_mins(1);
 
 /// The timeout for the worker's internal statements.
 pub const STATEMENT: Duration = Duration::from_secs(10);
@@ -87,7 +87,7 @@ impl Connector {
         for host in &self.settings.hosts {
             match self.connect_to(host).await {
                 Ok(link) => return Ok(link),
-                Err(reason) => refusals.push(format!("{}: {reason}", settings::place(host))),
+                Err(reason) => refusals.push(format!("{}: {reason}", settings::format_host(host))),
             }
         }
         Err(Failure::unavailable(format!(
@@ -97,10 +97,10 @@ impl Connector {
     }
 
     async fn connect_to(&self, host: &Config) -> Result<PooledClient, String> {
-        let within = self.settings.connect_timeout;
-        let (client, socket) = timeout(within, host.connect(self.tls()))
+        let time_limit = self.settings.connect_timeout;
+        let (client, socket) = timeout(time_limit, host.connect(self.tls()))
             .await
-            .map_err(|_| format!("no response within {within:?}"))?
+            .map_err(|_| format!("no response within {time_limit:?}"))?
             .map_err(|error| describe(&error))?;
         Ok(PooledClient {
             client,
@@ -116,7 +116,7 @@ impl Manager for Connector {
     async fn create(&self) -> Result<PooledClient, Failure> {
         // Box these large, rarely used futures, which would otherwise increase the size of every statement's future.
         let link = Box::pin(self.connect()).await?;
-        within(
+        with_timeout(
             STATEMENT,
             Box::pin(schema::expect(
                 &link.client,
@@ -130,7 +130,8 @@ impl Manager for Connector {
     }
 
     async fn recycle(&self, link: &mut PooledClient, metrics: &Metrics) -> RecycleResult<Failure> {
-        if link.client.is_closed() || metrics.age() > LIFETIME || metrics.last_used() > IDLE {
+        if link.client.is_closed() || metrics.age() > LIFETIME || metrics.last_used() > IDLE_TIMEOUT
+        {
             Err(RecycleError::message("closed or old"))
         } else {
             Ok(())
@@ -220,20 +221,20 @@ impl Database {
     /// Checks that the role can read and modify the given tables of the schema.
     pub async fn check(&self, tables: &[&str]) -> Result<(), Failure> {
         let connection = self.connection().await?;
-        let asked = schema::expect_rights(&connection, &self.settings().schema, tables);
-        let answer = within(STATEMENT, asked).await;
-        connection.end(answer)
+        let rights_check = schema::expect_rights(&connection, &self.settings().schema, tables);
+        let result = with_timeout(STATEMENT, rights_check).await;
+        connection.end(result)
     }
 }
 
 /// Closes connections that have been idle for too long. Ends when the pool has none left.
 async fn close_idle_connections(pool: WeakPool<Connector>) {
     loop {
-        sleep(IDLE).await;
+        sleep(IDLE_TIMEOUT).await;
         let Some(pool) = pool.upgrade() else {
             return;
         };
-        pool.retain(|_, metrics| metrics.last_used() <= IDLE);
+        pool.retain(|_, metrics| metrics.last_used() <= IDLE_TIMEOUT);
         let has_sweeper = &pool.manager().has_sweeper;
         has_sweeper.store(false, SeqCst);
         // A connection that is opened from now on starts another task, unless this one continues.
@@ -248,16 +249,16 @@ async fn close_idle_connections(pool: WeakPool<Connector>) {
 pub struct Connection(Option<Object<Connector>>);
 
 impl Connection {
-    /// Returns `ended` unchanged and puts the connection back in the pool. The connection is closed instead if the
+    /// Returns `result` unchanged and puts the connection back in the pool. The connection is closed instead if the
     /// connection or the server may have caused the failure.
-    pub fn end<T>(mut self, ended: Result<T, Failure>) -> Result<T, Failure> {
+    pub fn end<T>(mut self, result: Result<T, Failure>) -> Result<T, Failure> {
         if !matches!(
-            ended,
+            result,
             Err(Failure::Transient { .. } | Failure::Unavailable { .. })
         ) {
             self.0 = None;
         }
-        ended
+        result
     }
 }
 
@@ -319,12 +320,12 @@ impl Drop for DiscardedConnection {
 }
 
 /// Applies a timeout to a database operation. Exceeding the timeout is a transient failure.
-pub async fn within<T, E: Into<Failure>>(
+pub async fn with_timeout<T, E: Into<Failure>>(
     limit: Duration,
     work: impl Future<Output = Result<T, E>>,
 ) -> Result<T, Failure> {
     match timeout(limit, work).await {
-        Ok(ended) => ended.map_err(Into::into),
+        Ok(result) => result.map_err(Into::into),
         Err(_) => Err(Failure::transient(format!(
             "the transaction did not finish within {limit:?}"
         ))),

@@ -7,10 +7,10 @@ use hookgate_delivery::outcome::Failure;
 use hookgate_delivery::processed::{Horizon, Processed, ProcessedTable};
 use tokio_postgres::types::Type;
 
-use crate::{Database, STATEMENT, within};
+use crate::{Database, STATEMENT, with_timeout};
 
 /// The maximum number of rows deleted per transaction.
-const BATCH: i64 = 5_000;
+const BATCH_SIZE: i64 = 5_000;
 
 const PRUNE: &str = "
     DELETE FROM {schema}.processed_events WHERE ctid = ANY (ARRAY(
@@ -39,13 +39,13 @@ impl Database {
             let parameters = [
                 (&destination as _, Type::TEXT),
                 (&seconds as _, Type::FLOAT8),
-                (&BATCH as _, Type::INT8),
+                (&BATCH_SIZE as _, Type::INT8),
             ];
             let deleted =
-                within(STATEMENT, connection.execute_typed(&statement, &parameters)).await;
+                with_timeout(STATEMENT, connection.execute_typed(&statement, &parameters)).await;
             let deleted = connection.end(deleted)?;
             pruned += deleted;
-            if deleted < BATCH.unsigned_abs() {
+            if deleted < BATCH_SIZE.unsigned_abs() {
                 return Ok(pruned);
             }
         }
@@ -54,9 +54,9 @@ impl Database {
 
 #[async_trait]
 impl ProcessedTable for Database {
-    fn objection(&self, seen: &Horizon) -> Option<String> {
+    fn ttl_error(&self, seen: &Horizon) -> Option<String> {
         let settings = self.settings();
-        settings.horizon.max(seen).objection(settings.processed_ttl)
+        settings.horizon.max(seen).ttl_error(settings.processed_ttl)
     }
 
     async fn prune(&self, destination: &str, seen: &Horizon) -> Result<u64, Failure> {

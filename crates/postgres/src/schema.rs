@@ -78,7 +78,8 @@ impl DatabaseSettings {
     /// A new schema starts with the backlog on. In an existing schema, only the `migrate` command turns it on, because
     /// older workers must have stopped by then.
     pub async fn migrate(&self) -> Result<Migrated, Failure> {
-        let schema = &schema_name(&self.schema).map_err(|what| Failure::Permanent(what.into()))?;
+        let schema =
+            &schema_name(&self.schema).map_err(|message| Failure::Permanent(message.into()))?;
         let mut link = Connector::new(self.clone(), RequiredVersion::Inbox)
             .connect()
             .await?;
@@ -189,21 +190,21 @@ pub(crate) async fn expect_rights(
     schema: &str,
     tables: &[&str],
 ) -> Result<(), Failure> {
-    let lacking = "
+    let missing_rights_query = "
         SELECT quote_ident(current_user), string_agg(privilege || ' on ' || name, ', ')
         FROM unnest($2) name, unnest(ARRAY['SELECT', 'INSERT', 'UPDATE', 'DELETE']) privilege
         WHERE NOT has_table_privilege(format('%I.%I', $1, name), privilege)";
     let row = client
         .query_typed_one(
-            lacking,
+            missing_rights_query,
             &[(&schema, Type::TEXT), (&tables, Type::TEXT_ARRAY)],
         )
         .await?;
     let role: &str = row.try_get(0)?;
-    let lacking: Option<&str> = row.try_get(1)?;
-    lacking.map_or(Ok(()), |lacking| {
+    let missing_rights_query: Option<&str> = row.try_get(1)?;
+    missing_rights_query.map_or(Ok(()), |missing_rights_query| {
         Err(Failure::unavailable(format!(
-            "the role {role} lacks {lacking}\n\
+            "the role {role} lacks {missing_rights_query}\n\
              hint: GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA {schema} TO {role}"
         )))
     })

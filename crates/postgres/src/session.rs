@@ -7,7 +7,7 @@ use hookgate_delivery::outcome::Failure;
 use tokio_postgres::Row;
 use tokio_postgres::types::{ToSql, Type};
 
-use crate::{Connection, Database, STATEMENT, within};
+use crate::{Connection, Database, STATEMENT, with_timeout};
 
 /// Starts a transaction that does not depend on the database's defaults. It uses READ COMMITTED so that row locks
 /// control concurrency, has an idle timeout so that a frozen worker loses its locks, and commits durably.
@@ -54,7 +54,7 @@ impl<'a> Session<'a> {
     /// Acquires a connection and starts a transaction.
     pub async fn begin(database: &'a Database) -> Result<Self, Failure> {
         let session = Self::open(database).await?;
-        within(
+        with_timeout(
             STATEMENT,
             session.connection.batch_execute(&database.sql(BEGIN)),
         )
@@ -63,8 +63,12 @@ impl<'a> Session<'a> {
     }
 
     /// Runs a statement with the default timeout, and returns its rows.
-    pub async fn rows(&self, sql: &str, with: &[&dyn Parameter]) -> Result<Vec<Row>, Failure> {
-        self.rows_within(STATEMENT, sql, with).await
+    pub async fn rows(
+        &self,
+        sql: &str,
+        parameters: &[&dyn Parameter],
+    ) -> Result<Vec<Row>, Failure> {
+        self.rows_within(STATEMENT, sql, parameters).await
     }
 
     /// Runs a statement with the timeout `limit`, and returns its rows.
@@ -72,19 +76,23 @@ impl<'a> Session<'a> {
         &self,
         limit: Duration,
         sql: &str,
-        with: &[&dyn Parameter],
+        parameters: &[&dyn Parameter],
     ) -> Result<Vec<Row>, Failure> {
-        let with: Vec<_> = with
+        let parameters: Vec<_> = parameters
             .iter()
             .map(|value| (*value as _, value.kind()))
             .collect();
         let sql = self.database.sql(sql);
-        within(limit, Box::pin(self.connection.query_typed(&sql, &with))).await
+        with_timeout(
+            limit,
+            Box::pin(self.connection.query_typed(&sql, &parameters)),
+        )
+        .await
     }
 
     /// Runs a statement and returns whether it produced any rows.
-    pub async fn any(&self, sql: &str, with: &[&dyn Parameter]) -> Result<bool, Failure> {
-        Ok(!self.rows(sql, with).await?.is_empty())
+    pub async fn any(&self, sql: &str, parameters: &[&dyn Parameter]) -> Result<bool, Failure> {
+        Ok(!self.rows(sql, parameters).await?.is_empty())
     }
 
     /// Puts the connection back in the pool and returns `result`. The session must not have an open transaction.
@@ -94,7 +102,7 @@ impl<'a> Session<'a> {
 
     /// Commits the transaction, puts the connection back in the pool, and returns `result`.
     pub async fn commit<T>(self, result: T) -> Result<T, Failure> {
-        within(STATEMENT, self.connection.batch_execute("COMMIT")).await?;
+        with_timeout(STATEMENT, self.connection.batch_execute("COMMIT")).await?;
         self.close(result)
     }
 }

@@ -65,16 +65,16 @@ impl DatabaseSettings {
     /// Parses a URL of the form `postgres://USER:PASSWORD@HOST:PORT,HOST:PORT/DATABASE?PARAMETERS`. If the URL has no
     /// `sslmode`, TLS is required for all hosts except the local host.
     pub fn from_url(url: &str) -> Result<Self, UrlError> {
-        Self::below(url, Path::new(""))
+        Self::from_url_relative_to(url, Path::new(""))
     }
 
     /// Parses a URL, resolving relative paths against `directory`.
     #[doc(hidden)]
-    pub fn below(url: &str, directory: &Path) -> Result<Self, UrlError> {
+    pub fn from_url_relative_to(url: &str, directory: &Path) -> Result<Self, UrlError> {
         Self::parse(url, directory, &ProcessEnvironment)
     }
 
-    /// Like [`Self::below`], with the environment in which service files and the default user are found.
+    /// Like [`Self::from_url_relative_to`], with the environment in which service files and the default user are found.
     pub(crate) fn parse(
         url: &str,
         directory: &Path,
@@ -177,8 +177,8 @@ fn set_password_from(file: &PasswordFile, config: &mut Config, environment: &dyn
     let login = String::from_utf8_lossy(&login);
     let user = config.get_user().unwrap_or(&login);
     let database = config.get_dbname().unwrap_or(user);
-    let place = place(config);
-    let (host, port) = place.rsplit_once(':').unwrap_or_default();
+    let address = format_host(config);
+    let (host, port) = address.rsplit_once(':').unwrap_or_default();
     // `localhost` also matches the default socket directory.
     let alias = SOCKETS.contains(&host).then_some("localhost");
     let mut names = alias.into_iter().chain([host]);
@@ -210,11 +210,11 @@ fn host_config(url: &str) -> Result<Config, UrlError> {
 }
 
 fn is_local(config: &Config) -> bool {
-    let is_named_so = config.get_hosts().iter().all(|host| match host {
+    let has_local_names = config.get_hosts().iter().all(|host| match host {
         Host::Tcp(name) => is_local_host(name),
         Host::Unix(_) => true,
     });
-    is_named_so
+    has_local_names
         && config
             .get_hostaddrs()
             .iter()
@@ -222,7 +222,7 @@ fn is_local(config: &Config) -> bool {
 }
 
 /// Formats a host as `host:port` for error messages.
-pub(crate) fn place(config: &Config) -> String {
+pub(crate) fn format_host(config: &Config) -> String {
     let host = match config.get_hosts().first() {
         Some(Host::Tcp(name)) => name.clone(),
         Some(Host::Unix(directory)) => directory.display().to_string(),
@@ -237,9 +237,9 @@ pub(crate) fn place(config: &Config) -> String {
 
 /// Returns whether a name is a simple SQL identifier of letters, digits and underscores.
 pub fn is_plain(name: &str) -> bool {
-    let is_of_name = |c: char| c.is_ascii_alphanumeric() || c == '_';
+    let is_name_char = |c: char| c.is_ascii_alphanumeric() || c == '_';
     (1..=MAX_NAME).contains(&name.len())
-        && name.chars().all(is_of_name)
+        && name.chars().all(is_name_char)
         && !name.starts_with(|c: char| c.is_ascii_digit())
 }
 

@@ -26,10 +26,10 @@ pub async fn migrated() -> (Sql, DatabaseSettings) {
     migrated_at(Postgres::shared()).await
 }
 
-/// Polls until a query returns `answer`.
-pub async fn until(sql: &Sql, query: &str, answer: &str) {
+/// Polls until a query returns `expected`.
+pub async fn until(sql: &Sql, query: &str, expected: &str) {
     let wait = async {
-        while sql.ask(query).await != answer {
+        while sql.query(query).await != expected {
             sleep(Duration::from_millis(10)).await;
         }
     };
@@ -43,5 +43,6 @@ pub async fn create_first_schema(sql: &Sql) {
         "CREATE TABLE {schema}.schema_versions AS SELECT 1 AS version, 1 AS works_from",
         schema::MIGRATIONS[0].0,
     ];
-    sql.ask(&schema::named(&first.join(";"), "hookgate")).await;
+    sql.query(&schema::named(&first.join(";"), "hookgate"))
+        .await;
 }

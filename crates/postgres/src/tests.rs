@@ -8,7 +8,7 @@ use super::testing::{create_first_schema, migrated, migrated_at};
 use super::*;
 
 /// Returns the error message from a failed attempt to connect to `url`.
-async fn refusal(url: &str) -> String {
+async fn connection_error(url: &str) -> String {
     let database = Database::new(DatabaseSettings::from_url(url).unwrap());
     match database.connection().await.map(drop) {
         Err(Failure::Unavailable { reason, .. }) => reason,
@@ -17,7 +17,7 @@ async fn refusal(url: &str) -> String {
 }
 
 #[test]
-fn only_this_machine_is_reached_without_tls_unless_the_url_says_so() {
+fn remote_hosts_require_tls_unless_the_url_disables_it() {
     for (url, modes) in [
         ("postgres://localhost/a", &[SslMode::Disable][..]),
         (
@@ -55,7 +55,7 @@ fn only_this_machine_is_reached_without_tls_unless_the_url_says_so() {
 }
 
 #[test]
-fn a_bad_url_is_told_without_its_password() {
+fn an_invalid_url_is_reported_without_its_password() {
     for (url, expected) in [
         ("mysql://u:hunter2@h/a", "must start with postgres://"),
         ("postgres://u:a@hunter2@h/a", "as %40"),
@@ -82,10 +82,10 @@ fn a_bad_url_is_told_without_its_password() {
             "contains no valid certificates",
         ),
     ] {
-        let said = DatabaseSettings::from_url(url).unwrap_err().to_string();
+        let message = DatabaseSettings::from_url(url).unwrap_err().to_string();
         assert!(
-            said.contains(expected) && !said.contains("hunter2"),
-            "{url}: {said}"
+            message.contains(expected) && !message.contains("hunter2"),
+            "{url}: {message}"
         );
     }
     let settings =
@@ -93,7 +93,7 @@ fn a_bad_url_is_told_without_its_password() {
     let host = &settings.hosts[0];
     assert_eq!(
         (
-            &*settings::place(host),
+            &*settings::format_host(host),
             host.get_user(),
             host.get_password()
         ),
@@ -111,7 +111,7 @@ fn a_bad_url_is_told_without_its_password() {
 }
 
 #[test]
-fn names_are_read_as_sql_reads_them_and_nothing_else_gets_into_a_statement() {
+fn identifiers_follow_sql_rules_and_cannot_inject_sql() {
     for (written, read) in [
         (" Credit() ", r#""public"."credit""#),
         (r#"Shop."onEvent""#, r#""shop"."onEvent""#),
@@ -136,14 +136,14 @@ fn names_are_read_as_sql_reads_them_and_nothing_else_gets_into_a_statement() {
 }
 
 #[tokio::test]
-async fn the_server_is_verified_and_the_password_asked_for() {
-    let made = rcgen::generate_simple_self_signed(["localhost".to_owned()]).unwrap();
-    let certificate = made.cert.pem();
-    let key = made.signing_key.serialize_pem();
+async fn the_server_is_verified_and_the_password_is_required() {
+    let certified = rcgen::generate_simple_self_signed(["localhost".to_owned()]).unwrap();
+    let certificate = certified.cert.pem();
+    let key = certified.signing_key.serialize_pem();
     let files = [("server.crt", &*certificate), ("server.key", &*key)];
     let server = Postgres::start("ssl = on", &files).unwrap();
     let (sql, _) = migrated_at(&server).await;
-    sql.ask("CREATE ROLE guarded LOGIN SUPERUSER PASSWORD 'hunter2'")
+    sql.query("CREATE ROLE guarded LOGIN SUPERUSER PASSWORD 'hunter2'")
         .await;
     let roots = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(
@@ -161,7 +161,7 @@ async fn the_server_is_verified_and_the_password_asked_for() {
     let _connection = database.connection().await.unwrap();
     let encrypted =
         "SELECT ssl FROM pg_stat_ssl JOIN pg_stat_activity USING (pid) WHERE usename = 'guarded'";
-    assert_eq!(sql.ask(encrypted).await, "t");
+    assert_eq!(sql.query(encrypted).await, "t");
     for (from, to, expected) in [
         (&*trust, "sslmode=verify-full", "as `sslrootcert=FILE`"),
         ("localhost", "127.0.0.1", "not valid for name"),
@@ -177,27 +177,28 @@ async fn the_server_is_verified_and_the_password_asked_for() {
         ),
         ("/test_", "/no_", "hint: create the database"),
     ] {
-        let said = refusal(&url.replace(from, to)).await;
+        let message = connection_error(&url.replace(from, to)).await;
         assert!(
-            said.contains(expected) && !said.contains("hunter2"),
-            "{said}"
+            message.contains(expected) && !message.contains("hunter2"),
+            "{message}"
         );
     }
-    let said = refusal(&(Postgres::shared().url("postgres") + "?sslmode=require")).await;
-    assert!(said.contains("add `sslmode=disable`"), "{said}");
+    let message =
+        connection_error(&(Postgres::shared().url("postgres") + "?sslmode=require")).await;
+    assert!(message.contains("add `sslmode=disable`"), "{message}");
 }
 
 #[tokio::test]
-async fn a_host_that_is_silent_does_not_hide_the_next() {
+async fn an_unresponsive_host_fails_over_to_the_next() {
     let (sql, _) = migrated().await;
     let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let silent = silent.local_addr().unwrap();
     let url = sql.url.replace('@', &format!("@{silent},")) + "?connect_timeout=2";
     let database = Database::new(DatabaseSettings::from_url(&url).unwrap());
     database.check(&["processed_events"]).await.unwrap();
-    let said = refusal(&format!("postgres://{silent}/a?connect_timeout=1")).await;
+    let message = connection_error(&format!("postgres://{silent}/a?connect_timeout=1")).await;
     assert_eq!(
-        said,
+        message,
         format!("cannot connect to PostgreSQL at {silent}: no response within 1s")
     );
 }
@@ -221,29 +222,30 @@ fn a_released_migration_never_changes() {
 }
 
 #[tokio::test]
-async fn the_first_schema_serves_what_it_served_and_is_migrated_with_its_rows() {
+async fn the_first_schema_version_still_works_and_is_migrated_with_its_rows() {
     let sql = Postgres::shared().database().await.unwrap();
     create_first_schema(&sql).await;
-    sql.ask("SELECT hookgate.is_first('e1', 'a')").await;
+    sql.query("SELECT hookgate.is_first('e1', 'a')").await;
     let settings = DatabaseSettings::from_url(&sql.url).unwrap();
     Database::new(settings.clone())
         .check(&["webhook_events"])
         .await
         .unwrap();
     let later = Database::needing(settings.clone(), RequiredVersion::Outbox);
-    let said = later.check(&[]).await.unwrap_err().to_string();
+    let message = later.check(&[]).await.unwrap_err().to_string();
     assert!(
-        said.contains("is at version 1, and this worker needs 2"),
-        "{said}"
+        message.contains("is at version 1, and this worker needs 2"),
+        "{message}"
     );
     assert_eq!(settings.migrate().await, Ok(Migrated { from: 1, to: 4 }));
     later.check(&["outbox"]).await.unwrap();
-    let kept = "SELECT hookgate.is_first('e1', 'a'), max(works_from) FROM hookgate.schema_versions";
-    assert_eq!(sql.ask(kept).await, "f|1");
+    let query =
+        "SELECT hookgate.is_first('e1', 'a'), max(works_from) FROM hookgate.schema_versions";
+    assert_eq!(sql.query(query).await, "f|1");
 }
 
 #[tokio::test]
-async fn of_migrations_at_once_one_applies() {
+async fn only_one_of_several_concurrent_migrations_is_applied() {
     let sql = Postgres::shared().database().await.unwrap();
     let mut settings = DatabaseSettings::from_url(&sql.url).unwrap();
     settings.schema = "user".into();
@@ -263,13 +265,13 @@ async fn of_migrations_at_once_one_applies() {
 }
 
 #[tokio::test]
-async fn a_migration_that_fails_leaves_nothing() {
+async fn a_failed_migration_rolls_back() {
     let server = Postgres::shared();
     let sql = server.database().await.unwrap();
-    sql.ask("CREATE SCHEMA hookgate; CREATE TABLE hookgate.parked_keys ()")
+    sql.query("CREATE SCHEMA hookgate; CREATE TABLE hookgate.parked_keys ()")
         .await;
     let latin = format!("{}_latin", sql.name);
-    sql.ask(&format!(
+    sql.query(&format!(
         "CREATE DATABASE {latin} ENCODING 'LATIN1' TEMPLATE template0"
     ))
     .await;
@@ -278,34 +280,34 @@ async fn a_migration_that_fails_leaves_nothing() {
         (&latin, "encoding is LATIN1"),
     ] {
         let settings = DatabaseSettings::from_url(&server.url(name)).unwrap();
-        let said = settings.migrate().await.unwrap_err().to_string();
-        assert!(said.contains(expected), "{said}");
+        let message = settings.migrate().await.unwrap_err().to_string();
+        assert!(message.contains(expected), "{message}");
     }
     let tables = "SELECT tablename FROM pg_tables WHERE schemaname = 'hookgate'";
-    assert_eq!(sql.ask(tables).await, "parked_keys");
+    assert_eq!(sql.query(tables).await, "parked_keys");
 }
 
 #[tokio::test]
-async fn a_later_schema_is_used_unless_it_has_left_this_worker_behind() {
+async fn a_newer_schema_is_used_unless_it_is_incompatible_with_this_worker() {
     let (sql, settings) = migrated().await;
-    sql.ask("INSERT INTO hookgate.schema_versions VALUES (5, 4)")
+    sql.query("INSERT INTO hookgate.schema_versions VALUES (5, 4)")
         .await;
     assert_eq!(settings.migrate().await, Ok(Migrated { from: 5, to: 5 }));
     Database::new(settings.clone()).check(&[]).await.unwrap();
-    sql.ask("INSERT INTO hookgate.schema_versions VALUES (6, 5)")
+    sql.query("INSERT INTO hookgate.schema_versions VALUES (6, 5)")
         .await;
-    let said = refusal(&sql.url).await;
+    let message = connection_error(&sql.url).await;
     assert!(
-        said.contains("is at version 6, which needs a worker that supports version 5"),
-        "{said}"
+        message.contains("is at version 6, which needs a worker that supports version 5"),
+        "{message}"
     );
-    assert_eq!(settings.migrate().await.unwrap_err().to_string(), said);
+    assert_eq!(settings.migrate().await.unwrap_err().to_string(), message);
 }
 
 #[tokio::test]
-async fn rows_are_pruned_past_the_ttl_and_past_what_can_bring_their_events_again() {
+async fn rows_are_pruned_only_after_the_ttl_and_the_redelivery_horizon() {
     let (sql, settings) = migrated().await;
-    sql.ask(
+    sql.query(
         "INSERT INTO hookgate.processed_events
          SELECT days || ' ' || n, name, now() - make_interval(days => days)
          FROM (VALUES ('a', 89, 1), ('a', 91, 2), ('a', 200, 12000), ('other', 200, 3)) rows (name, days, count),
@@ -319,8 +321,9 @@ async fn rows_are_pruned_past_the_ttl_and_past_what_can_bring_their_events_again
     };
     assert_eq!(table.prune("a", &long_parked).await, Ok(12_000));
     assert_eq!(table.prune("a", &Horizon::ZERO).await, Ok(2));
-    let left = "SELECT destination, count(*) FROM hookgate.processed_events GROUP BY 1 ORDER BY 1";
-    assert_eq!(sql.ask(left).await, "a|1\nother|3");
+    let remaining =
+        "SELECT destination, count(*) FROM hookgate.processed_events GROUP BY 1 ORDER BY 1";
+    assert_eq!(sql.query(remaining).await, "a|1\nother|3");
 }
 
 #[tokio::test]
@@ -336,8 +339,8 @@ async fn body_json_reads_the_json_that_a_cast_rejects() {
         ("\u{feff}{\"a\":\"é\"}", "é"),
     ] {
         let query = format!("SELECT hookgate.body_json(convert_to($j${body}$j$, 'UTF8'))->>'a'");
-        assert_eq!(sql.ask(&query).await, expected, "{body}");
+        assert_eq!(sql.query(&query).await, expected, "{body}");
     }
     let large = r#"SELECT length(hookgate.body_json(convert_to('"' || repeat('\ud83d\ude00\u0000', 50000) || '"', 'UTF8')) #>> '{}')"#;
-    assert_eq!(sql.ask(large).await, "100000");
+    assert_eq!(sql.query(large).await, "100000");
 }

@@ -106,8 +106,10 @@ impl AdminAccess {
     /// Denies a request without the token, unless it is a health check. Returns whether the response may give
     /// details, which is false for a health check without the token.
     pub fn check_token(&self, head: &Parts) -> Result<bool, AccessDenied> {
-        let given = head.headers.get(header::AUTHORIZATION);
-        let matches = |token: &AdminToken| given.is_some_and(|given| token.matches(given));
+        let authorization = head.headers.get(header::AUTHORIZATION);
+        let matches = |token: &AdminToken| {
+            authorization.is_some_and(|authorization| token.matches(authorization))
+        };
         match self.token.as_ref().is_none_or(matches) {
             false if !PROBES.contains(&head.uri.path()) => Err(AccessDenied::Token),
             is_authorized => Ok(is_authorized),

@@ -112,9 +112,10 @@ impl<T: Copy + Ord + Add<Duration, Output = T>> CircuitBreaker<T> {
             },
             // The call started before the circuit opened, so it adds no information.
             State::Open { .. } | State::Probing { .. } if !was_probe => state,
-            State::Probing { cooldown } => {
-                opened(now, grown(cooldown, cooldown).min(self.max_cooldown))
-            }
+            State::Probing { cooldown } => opened(
+                now,
+                grown_interval(cooldown, cooldown).min(self.max_cooldown),
+            ),
             _ => opened(now, self.first_cooldown),
         });
     }
@@ -193,7 +194,7 @@ impl<T: Copy + Ord + Add<Duration, Output = T>> CircuitBreaker<T> {
 
 /// Returns `interval` plus an eighth of `elapsed`. With intervals that grow at this rate, the end of an outage is
 /// noticed after the first interval plus an eighth of the outage's length, at the latest.
-pub fn grown(interval: Duration, elapsed: Duration) -> Duration {
+pub fn grown_interval(interval: Duration, elapsed: Duration) -> Duration {
     interval.saturating_add(elapsed / 8)
 }
 
@@ -209,7 +210,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn one_call_in_each_cooldown_is_not_skipped_until_one_succeeds() {
+    fn one_probe_is_allowed_per_cooldown_until_one_succeeds() {
         let at = Duration::from_millis;
         let breaker = CircuitBreaker::new(1, at(1000));
         assert!(!breaker.should_skip(at(5)));

@@ -77,8 +77,8 @@ impl ManualClock {
     }
 
     /// Advances both the wall clock and the monotonic clock.
-    pub fn advance(&self, by: Duration) {
-        let ms = u64::try_from(by.as_millis()).unwrap_or(u64::MAX);
+    pub fn advance(&self, duration: Duration) {
+        let ms = u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
         self.wall_ms.fetch_add(ms, Ordering::SeqCst);
         self.monotonic_ms.fetch_add(ms, Ordering::SeqCst);
     }
@@ -129,7 +129,7 @@ impl Deadline {
     }
 
     /// Returns the remaining time, or zero if the deadline has expired.
-    pub fn left(&self) -> Duration {
+    pub fn remaining(&self) -> Duration {
         self.length.saturating_sub(self.elapsed())
     }
 
@@ -163,7 +163,7 @@ mod tests {
         let clock = ManualClock::at(NOON);
         let lease = span(&clock);
         clock.advance(Duration::from_millis(900)); // The response to the claim arrives.
-        assert_eq!(lease.left(), Duration::from_millis(4100));
+        assert_eq!(lease.remaining(), Duration::from_millis(4100));
         clock.advance(Duration::from_millis(4100));
         assert!(lease.is_running());
         clock.advance(Duration::from_millis(1));

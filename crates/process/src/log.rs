@@ -83,5 +83,5 @@ impl std::fmt::Debug for dyn LogRateLimit {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct LogPermit {
     /// The number of similar lines that were skipped since the last one, or `None` if none were.
-    pub left_out: Option<u64>,
+    pub suppressed: Option<u64>,
 }

@@ -54,17 +54,17 @@ impl OutageLog {
         let mut counts = self.counts();
         self.is_failing.store(true, Relaxed);
         counts.failures += 1;
-        let (due, left_out) = counts.kinds.entry(kind).or_default();
+        let (due, omitted) = counts.kinds.entry(kind).or_default();
         if now < *due {
-            *left_out += 1;
+            *omitted += 1;
             return None;
         }
         *due = now + INTERVAL;
-        let left_out = std::mem::take(left_out);
+        let omitted = std::mem::take(omitted);
         // The first success after a logged failure is always reported.
         counts.end_due = now;
         Some(LogPermit {
-            left_out: (left_out > 0).then_some(left_out),
+            suppressed: (omitted > 0).then_some(omitted),
         })
     }
 
@@ -80,8 +80,8 @@ impl OutageLog {
         }
         self.is_failing.store(false, Relaxed);
         counts.end_due = now + INTERVAL;
-        for (_, left_out) in counts.kinds.values_mut() {
-            *left_out = 0;
+        for (_, omitted) in counts.kinds.values_mut() {
+            *omitted = 0;
         }
         Some(std::mem::take(&mut counts.failures))
     }
@@ -100,11 +100,11 @@ mod tests {
         let clock = ManualClock::at(0);
         let log = OutageLog::new(Arc::<ManualClock>::clone(&clock));
         assert_eq!(log.succeeded(), None);
-        assert_eq!(log.failed("a"), Some(LogPermit { left_out: None }));
+        assert_eq!(log.failed("a"), Some(LogPermit { suppressed: None }));
         assert_eq!((0..100).filter_map(|_| log.failed("a")).count(), 0);
-        assert_eq!(log.failed("b"), Some(LogPermit { left_out: None }));
+        assert_eq!(log.failed("b"), Some(LogPermit { suppressed: None }));
         clock.advance(INTERVAL);
-        assert_eq!(log.failed("a").unwrap().left_out, Some(100));
+        assert_eq!(log.failed("a").unwrap().suppressed, Some(100));
         assert_eq!(log.succeeded(), Some(103));
         assert_eq!(log.succeeded(), None);
     }

@@ -35,9 +35,9 @@ thread_local! {
 pub fn pieces(bytes: &[u8]) -> impl Iterator<Item = &[u8]> {
     bytes.chunks(PIECE).inspect(|piece| {
         if piece.len() == PIECE && !MAY_YIELD.get().is_zero() {
-            let began = Instant::now();
+            let started = Instant::now();
             thread::yield_now();
-            MAY_YIELD.set(MAY_YIELD.get().saturating_sub(began.elapsed()));
+            MAY_YIELD.set(MAY_YIELD.get().saturating_sub(started.elapsed()));
         }
     })
 }

@@ -69,10 +69,10 @@ fn pages(
         .source(source)
         .render(&mut File::create(&path)?)?;
     writeln!(out, "{}", path.display())?;
-    for below in command.get_subcommands() {
+    for subcommand in command.get_subcommands() {
         pages(
-            below,
-            &format!("{name}-{}", below.get_name()),
+            subcommand,
+            &format!("{name}-{}", subcommand.get_name()),
             source,
             to,
             out,
@@ -106,14 +106,14 @@ mod tests {
         let mut out = Vec::new();
         to(&pages).run(program(), &mut out).unwrap();
         let listed = String::from_utf8(out).unwrap();
-        for (page, says) in [
+        for (page, expected) in [
             ("gate.1", "Guards"),
             ("gate-events.1", "gate events"),
             ("gate-events-tail.1", "\\-\\-source"),
         ] {
             let text = std::fs::read_to_string(pages.join(page)).unwrap();
             assert!(
-                text.contains(says) && text.contains("gate 1.2"),
+                text.contains(expected) && text.contains("gate 1.2"),
                 "{page}: {text}"
             );
             assert!(listed.contains(page), "{listed}");
@@ -127,7 +127,7 @@ mod tests {
     }
 
     #[test]
-    fn every_shell_is_told_of_every_command() {
+    fn completions_for_every_shell_include_every_command() {
         for &shell in Shell::value_variants() {
             let mut out = Vec::new();
             Completions { shell }.run(program(), &mut out).unwrap();

@@ -39,7 +39,7 @@ pub struct Registry {
     /// False if the plugin directory could not be read.
     is_loaded: bool,
     /// The files that could not be loaded.
-    pub refused: Vec<RejectedPlugin>,
+    pub rejected: Vec<RejectedPlugin>,
 }
 
 /// A plugin or preset file that could not be loaded.
@@ -82,7 +82,7 @@ pub enum LoadError {
     },
     /// The preset is based on a plugin whose file could not be loaded.
     #[error("the preset is based on {}, which could not be loaded\nhint: fix that file, or remove it", .0.display())]
-    Beneath(PathBuf),
+    BaseNotLoaded(PathBuf),
     /// This gateway could not read or compile an upload.
     #[error("this gateway could not load it\nhint: its `/readyz` has the cause")]
     NotLoaded,
@@ -94,7 +94,7 @@ pub enum LoadError {
 impl RejectedPlugin {
     /// Returns whether the path is a directory, pipe, socket or device instead of a regular file.
     #[must_use]
-    pub fn is_no_file(&self) -> bool {
+    pub fn is_not_regular_file(&self) -> bool {
         matches!(&self.reason, LoadError::Unreadable(error)
             if error.kind() == std::io::ErrorKind::InvalidInput)
     }
@@ -219,7 +219,7 @@ impl Registry {
             self.add(plugin, found, loader.pins, path)
         });
         self.files.entry(name).or_insert_with(|| path.to_owned());
-        self.note(path.to_owned(), digest, added);
+        self.record(path.to_owned(), digest, added);
     }
 
     fn read_preset(&mut self, path: PathBuf) -> ReadPreset {
@@ -237,20 +237,20 @@ impl Registry {
         let added = preset.and_then(|preset| {
             // A preset whose `of` is its own name extends the built-in provider that it overrides.
             let is_first = self.files.get(&preset.of) == Some(&path);
-            let of = match shipped::find(&preset.of).filter(|_| is_first) {
+            let base = match shipped::find(&preset.of).filter(|_| is_first) {
                 Some(shipped) => self.shipped(loader, shipped)?.0,
                 None => self.named(loader, &preset.of)?,
             };
             let digest = digest.unwrap_or_default();
-            let plugin = self.derived(loader, &preset, digest, of)?;
+            let plugin = self.derived(loader, &preset, digest, base)?;
             self.add(plugin, digest, loader.pins, &path)
         });
-        self.note(path, digest, added);
+        self.record(path, digest, added);
     }
 
-    fn note(&mut self, path: PathBuf, digest: Option<FileDigest>, added: Result<(), LoadError>) {
+    fn record(&mut self, path: PathBuf, digest: Option<FileDigest>, added: Result<(), LoadError>) {
         if let Err(reason) = added {
-            self.refused.push(RejectedPlugin {
+            self.rejected.push(RejectedPlugin {
                 path,
                 digest,
                 reason,
@@ -264,13 +264,13 @@ impl Registry {
         if let Some(plugin) = self.get(name) {
             return Ok(Arc::clone(plugin));
         }
-        if let Some(UnavailableReason::File(refused)) = self.withheld(name) {
-            return Err(LoadError::Beneath(refused.path.clone()));
+        if let Some(UnavailableReason::File(rejected)) = self.withheld(name) {
+            return Err(LoadError::BaseNotLoaded(rejected.path.clone()));
         }
         let shipped = shipped::find(name).filter(|_| !self.files.contains_key(name));
         let shipped = shipped.ok_or_else(|| PresetError::NoPlugin(name.to_owned()))?;
         let (plugin, digest) = self.shipped(loader, shipped)?;
-        held_to(loader.pins, name, digest)?;
+        check_pin(loader.pins, name, digest)?;
         let entry = (Arc::clone(&plugin), digest);
         self.plugins.insert(name.to_owned(), entry);
         Ok(plugin)
@@ -288,8 +288,8 @@ impl Registry {
             return Ok((self.compiled(loader, shipped.bytes(), digest)?, digest));
         }
         let preset = Preset::parse(shipped.bytes())?;
-        let of = self.named(loader, &preset.of)?;
-        Ok((self.derived(loader, &preset, digest, of)?, digest))
+        let base = self.named(loader, &preset.of)?;
+        Ok((self.derived(loader, &preset, digest, base)?, digest))
     }
 
     /// Applies a preset to its base. If neither has changed, returns the previous provider, so that its sources are kept.
@@ -330,7 +330,7 @@ impl Registry {
         path: &Path,
     ) -> Result<(), LoadError> {
         let name = plugin.manifest().name.clone();
-        held_to(pins, &name, found)?;
+        check_pin(pins, &name, found)?;
         if self.plugins.contains_key(&name) {
             return Err(LoadError::NameTaken(name));
         }
@@ -366,8 +366,8 @@ impl Registry {
             return Some(UnavailableReason::Unusable(reason));
         }
         let file = shipped::find(name).and(self.file(name))?;
-        let refused = self.refused.iter().find(|refused| refused.path == file);
-        refused.map(UnavailableReason::File)
+        let rejected = self.rejected.iter().find(|rejected| rejected.path == file);
+        rejected.map(UnavailableReason::File)
     }
 
     /// Returns the names of the loaded plugins, and of the built-in providers that no file overrides.
@@ -413,7 +413,7 @@ fn stem(path: &Path) -> String {
     stem.to_string_lossy().to_lowercase()
 }
 
-pub(super) fn held_to(
+pub(super) fn check_pin(
     pins: &PinnedDigests,
     name: &str,
     found: FileDigest,
@@ -438,10 +438,10 @@ pub fn load_preset(
     bytes: &[u8],
     directory: Option<&Path>,
 ) -> Result<WasmPlugin, LoadError> {
-    load_upon(sandbox, bytes, directory, MAX_PRESETS)
+    load_on_base(sandbox, bytes, directory, MAX_PRESETS)
 }
 
-fn load_upon(
+fn load_on_base(
     sandbox: &Sandbox,
     bytes: &[u8],
     directory: Option<&Path>,
@@ -458,12 +458,12 @@ fn load_upon(
         (None, Some(shipped)) if presets > 0 => (shipped.file().into(), shipped.bytes().into()),
         _ => return Err(PresetError::NoPlugin(preset.of).into()),
     };
-    let of = if is_component(&file) {
+    let base = if is_component(&file) {
         sandbox.load(&bytes)?
     } else {
-        load_upon(sandbox, &bytes, directory, presets - 1)?
+        load_on_base(sandbox, &bytes, directory, presets - 1)?
     };
-    Ok(of.with_manifest(preset.manifest(of.manifest())?))
+    Ok(base.with_manifest(preset.manifest(base.manifest())?))
 }
 
 #[cfg(test)]

@@ -9,7 +9,7 @@ use hookgate_plugin_host::file::MAX_PRESET;
 use hookgate_plugin_host::preset::{Preset, PresetError};
 use hookgate_plugin_host::{Plugin as _, Sandbox, WasmPlugin, crypto};
 
-use super::registry::{FileDigest, LoadError, MAX_PRESETS, PinnedDigests, held_to};
+use super::registry::{FileDigest, LoadError, MAX_PRESETS, PinnedDigests, check_pin};
 
 const UNCHANGED: &str = "hint: send the file unchanged, as `curl --upload-file` does";
 
@@ -117,29 +117,32 @@ impl Uploads {
         let Some(upload) = upload else {
             return Some(Err(LoadError::NotLoaded));
         };
-        Some(held_to(others.pins(), name, upload.digest).and_then(|()| {
-            let (preset, applied) = match &upload.content {
-                UploadContent::Component(plugin) => return Ok(Arc::clone(plugin)),
-                UploadContent::Preset(preset, applied) => (preset, applied),
-            };
-            let missing = || PresetError::NoPlugin(preset.of.clone());
-            let presets = presets.checked_sub(1).ok_or_else(missing)?;
-            // A preset whose `of` is its own name extends the built-in provider that it overrides.
-            let uploaded = (preset.of != name).then(|| self.resolve(&preset.of, others, presets));
-            let base = match uploaded.flatten() {
-                Some(base) => base?,
-                None => others.installed(&preset.of).ok_or_else(missing)?,
-            };
-            let applied = &mut *applied.lock().unwrap_or_else(PoisonError::into_inner);
-            if let Some([_, plugin]) = applied
-                .as_ref()
-                .filter(|[known, _]| Arc::ptr_eq(known, &base))
-            {
-                return Ok(Arc::clone(plugin));
-            }
-            let plugin = Arc::new(base.with_manifest(preset.manifest(base.manifest())?));
-            *applied = Some([base, Arc::clone(&plugin)]);
-            Ok(plugin)
-        }))
+        Some(
+            check_pin(others.pins(), name, upload.digest).and_then(|()| {
+                let (preset, applied) = match &upload.content {
+                    UploadContent::Component(plugin) => return Ok(Arc::clone(plugin)),
+                    UploadContent::Preset(preset, applied) => (preset, applied),
+                };
+                let missing = || PresetError::NoPlugin(preset.of.clone());
+                let presets = presets.checked_sub(1).ok_or_else(missing)?;
+                // A preset whose `of` is its own name extends the built-in provider that it overrides.
+                let uploaded =
+                    (preset.of != name).then(|| self.resolve(&preset.of, others, presets));
+                let base = match uploaded.flatten() {
+                    Some(base) => base?,
+                    None => others.installed(&preset.of).ok_or_else(missing)?,
+                };
+                let applied = &mut *applied.lock().unwrap_or_else(PoisonError::into_inner);
+                if let Some([_, plugin]) = applied
+                    .as_ref()
+                    .filter(|[known, _]| Arc::ptr_eq(known, &base))
+                {
+                    return Ok(Arc::clone(plugin));
+                }
+                let plugin = Arc::new(base.with_manifest(preset.manifest(base.manifest())?));
+                *applied = Some([base, Arc::clone(&plugin)]);
+                Ok(plugin)
+            }),
+        )
     }
 }

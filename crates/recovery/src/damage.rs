@@ -90,7 +90,7 @@ pub fn damaged_objects(directory: &Path) -> Result<Vec<PathBuf>, RecoveryError> 
 }
 
 /// Renames a damaged object as the spill does.
-pub(super) fn set_aside(object: &Path) -> Result<(), RecoveryError> {
+pub(super) fn quarantine(object: &Path) -> Result<(), RecoveryError> {
     let mut name = object.as_os_str().to_owned();
     name.push(DAMAGED);
     rename(object, Path::new(&name))
@@ -131,7 +131,7 @@ pub fn problems(settings: &Settings) -> Vec<Problem> {
         return vec![Problem::warning(KeyPath::new(&[]), error.to_string())];
     }
     let problem = |directory: &StoreDirectory| {
-        let what = format!(
+        let message = format!(
             "the store in {} is damaged: {}",
             directory.path.display(),
             find_without_lock(directory)?
@@ -142,7 +142,7 @@ pub fn problems(settings: &Settings) -> Vec<Problem> {
             other => (other.name(), "repair"),
         };
         let hint = format!("stop Hookgate, and run `hookgate {command}`");
-        Some(Problem::warning(KeyPath::new(&[section, "path"]), what).hint(hint))
+        Some(Problem::warning(KeyPath::new(&[section, "path"]), message).hint(hint))
     };
     StoreDirectory::all(settings)
         .iter()

@@ -106,7 +106,7 @@ fn repair_store(
                     object.display()
                 ));
                 if !is_dry_run {
-                    damage::set_aside(&path.join(object))?;
+                    damage::quarantine(&path.join(object))?;
                 }
             }
             report.push("restore these objects from a backup, or run `hookgate claims forget` for their events and send them again".to_owned());

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use hookgate_parking::file::layout as parking_file;
-use hookgate_payloads::{KEPT, LARGE, SPILL};
+use hookgate_payloads::{KEPT_PREFIX, LARGE, SPILL};
 use hookgate_settings::Settings;
 
 use super::{RecoveryError, files_below, names_in};
@@ -76,7 +76,7 @@ impl LocalStore {
         match self {
             Self::Data => is_among(&hookgate_embedded::repair::NAMES),
             Self::Parking => is_among(&[parking_file::FILE]),
-            Self::Payloads => is_among(&[LARGE, KEPT, SPILL]),
+            Self::Payloads => is_among(&[LARGE, KEPT_PREFIX, SPILL]),
             Self::History => hookgate_history::repair::is_history_file(main_file(name)),
             Self::Control => main_file(name) == CONTROL_FILE,
         }

@@ -31,7 +31,7 @@ pub(super) struct Cluster {
     seeds: Vec<(String, u16)>,
     map: ArcSwap<SlotMap>,
     nodes: Mutex<HashMap<(String, u16), Arc<Node>>>,
-    looked: tokio::sync::Mutex<Option<Instant>>,
+    refreshed_at: tokio::sync::Mutex<Option<Instant>>,
     this: Weak<Self>,
 }
 
@@ -49,8 +49,8 @@ impl SlotMap {
     }
 
     /// Resolves an address of the form `?:PORT` to the primary with that port, if exactly one primary has it.
-    fn unnamed(&self, said: &str) -> Option<Arc<Node>> {
-        let port = said.strip_prefix(UNKNOWN)?;
+    fn unnamed(&self, announced: &str) -> Option<Arc<Node>> {
+        let port = announced.strip_prefix(UNKNOWN)?;
         let mut nodes = self.ranges.iter().map(|(_, _, node)| node);
         let found = nodes.find(|node| node.name().ends_with(port))?;
         let is_alone = nodes.all(|node| Arc::ptr_eq(node, found) || !node.name().ends_with(port));
@@ -67,7 +67,7 @@ impl Cluster {
             seeds: seeds.collect(),
             map: ArcSwap::default(),
             nodes: Mutex::default(),
-            looked: tokio::sync::Mutex::default(),
+            refreshed_at: tokio::sync::Mutex::default(),
             this: Weak::clone(this),
         })
     }
@@ -87,12 +87,12 @@ impl Cluster {
                 CallErrorKind::Ask(to) => (to, true),
                 CallErrorKind::NoScript => return Err(fault),
                 CallErrorKind::Busy | CallErrorKind::Refused | CallErrorKind::Ambiguous => {
-                    self.look_again();
+                    self.request_refresh();
                     return Err(fault);
                 }
             };
             if !ask {
-                self.look_again();
+                self.request_refresh();
             }
             let unnamed = || self.map.load().unnamed(to);
             let to = if let Some((host, port)) = address(to, node.name()) {
@@ -101,7 +101,7 @@ impl Cluster {
                 node
             } else {
                 // The redirection names an unknown host, so refresh the slot map to find the slot's owner.
-                self.look(PAUSE).await?;
+                self.refresh_slots(PAUSE).await?;
                 self.owner(slot).await?
             };
             (node, asking) = (to, ask);
@@ -113,7 +113,7 @@ impl Cluster {
 
     /// Refreshes the slot map and returns all primaries.
     pub async fn primaries(&self) -> Result<Vec<Arc<Node>>, CallError> {
-        self.look(Duration::ZERO).await?;
+        self.refresh_slots(Duration::ZERO).await?;
         let map = self.map.load();
         let mut primaries: Vec<Arc<Node>> = Vec::new();
         for (_, _, node) in &map.ranges {
@@ -128,7 +128,7 @@ impl Cluster {
         if let Some(node) = self.map.load().owner(slot) {
             return Ok(node);
         }
-        self.look(PAUSE).await?;
+        self.refresh_slots(PAUSE).await?;
         self.map.load().owner(slot).ok_or_else(|| {
             let text = format!("no server owns slot {slot}");
             CallError::new(CallErrorKind::Busy, "the redis cluster", &text)
@@ -138,27 +138,27 @@ impl Cluster {
     fn node(&self, host: &str, port: u16) -> Arc<Node> {
         let mut nodes = self.nodes.lock().unwrap_or_else(PoisonError::into_inner);
         let node = nodes.entry((host.to_owned(), port)).or_insert_with(|| {
-            let target = |extra| ServerTarget::at(&self.dial, host, port, extra);
+            let target = |extra| ServerTarget::for_address(&self.dial, host, port, extra);
             Arc::new(Node::new(target(Duration::ZERO), target(self.extra)))
         });
         Arc::clone(node)
     }
 
     /// Refreshes the slot map in a background task, unless a refresh is already in progress.
-    fn look_again(&self) {
-        if self.looked.try_lock().is_err() {
+    fn request_refresh(&self) {
+        if self.refreshed_at.try_lock().is_err() {
             return;
         }
         if let Some(this) = self.this.upgrade() {
-            tokio::spawn(async move { this.look(PAUSE).await });
+            tokio::spawn(async move { this.refresh_slots(PAUSE).await });
         }
     }
 
     /// Refreshes the slot map by querying the servers in turn, unless the last refresh was less than `fresh` ago.
-    async fn look(&self, fresh: Duration) -> Result<(), CallError> {
-        let asked = Instant::now();
-        let mut looked = self.looked.lock().await;
-        if looked.is_some_and(|at| at >= asked || at.elapsed() < fresh) {
+    async fn refresh_slots(&self, fresh: Duration) -> Result<(), CallError> {
+        let requested_at = Instant::now();
+        let mut looked = self.refreshed_at.lock().await;
+        if looked.is_some_and(|at| at >= requested_at || at.elapsed() < fresh) {
             return Ok(());
         }
         let found = self.find_map().await;
@@ -173,7 +173,7 @@ impl Cluster {
             wait: None,
         };
         let mut last = None;
-        for node in self.known() {
+        for node in self.known_nodes() {
             match node.call(&request, false).await {
                 Ok(reply) => match ranges(&reply.value, node.name()) {
                     Some(ranges) if !ranges.is_empty() => return Ok(ranges),
@@ -208,7 +208,7 @@ impl Cluster {
     }
 
     /// Returns the servers in the slot map, followed by the configured servers.
-    fn known(&self) -> Vec<Arc<Node>> {
+    fn known_nodes(&self) -> Vec<Arc<Node>> {
         let mut known: Vec<Arc<Node>> = Vec::new();
         let map = self.map.load();
         let mapped = map.ranges.iter().map(|(_, _, node)| Arc::clone(node));
@@ -254,14 +254,14 @@ fn slots_command() -> redis::Cmd {
 /// Parses a `CLUSTER SLOTS` reply into slot ranges and their primaries. An empty host means the host of the queried
 /// server. A range whose primary has neither a host name nor an IP address is omitted, so calls for its slots fail as
 /// busy.
-fn ranges(answer: &Value, asked: &str) -> Option<Vec<SlotRange>> {
-    let Value::Array(answer) = answer else {
+fn ranges(reply: &Value, queried_server: &str) -> Option<Vec<SlotRange>> {
+    let Value::Array(reply) = reply else {
         return None;
     };
     let mut ranges = Vec::new();
-    for range in answer {
+    for range in reply {
         let (first, last, server) = self::range(range)?;
-        if let Some((host, port)) = address(&server, asked) {
+        if let Some((host, port)) = address(&server, queried_server) {
             ranges.push(SlotRange {
                 first,
                 last,
@@ -281,14 +281,18 @@ fn range(range: &Value) -> Option<(u16, u16, String)> {
     let [first, last, Value::Array(primary), ..] = parts.as_slice() else {
         return None;
     };
-    let [host, Value::Int(port), more @ ..] = primary.as_slice() else {
+    let [host, Value::Int(port), extra @ ..] = primary.as_slice() else {
         return None;
     };
-    let mut said = text(host).unwrap_or_default();
-    if said == UNKNOWN {
-        said = more.get(1).and_then(ip).unwrap_or(UNKNOWN);
+    let mut announced = text(host).unwrap_or_default();
+    if announced == UNKNOWN {
+        announced = extra.get(1).and_then(ip).unwrap_or(UNKNOWN);
     }
-    Some((slot_of(first)?, slot_of(last)?, format!("{said}:{port}")))
+    Some((
+        slot_of(first)?,
+        slot_of(last)?,
+        format!("{announced}:{port}"),
+    ))
 }
 
 /// The host that Redis reports for a server that should have a host name but has none. It can refer to any server. The
@@ -305,16 +309,16 @@ fn text(value: &Value) -> Option<&str> {
 }
 
 /// Returns the `ip` entry of a server's metadata, which is either a map or an array of alternating names and values.
-fn ip(more: &Value) -> Option<&str> {
-    let found = match more {
-        Value::Array(more) => {
-            let mut pairs = more.chunks_exact(2);
+fn ip(extra: &Value) -> Option<&str> {
+    let found = match extra {
+        Value::Array(extra) => {
+            let mut pairs = extra.chunks_exact(2);
             pairs
                 .find(|pair| text(&pair[0]) == Some("ip"))
                 .map(|pair| &pair[1])
         }
-        Value::Map(more) => {
-            let mut pairs = more.iter();
+        Value::Map(extra) => {
+            let mut pairs = extra.iter();
             pairs
                 .find(|(name, _)| text(name) == Some("ip"))
                 .map(|(_, value)| value)
@@ -333,8 +337,8 @@ fn slot_of(value: &Value) -> Option<u16> {
 
 /// Parses `host:port` as reported by the server `by`. An empty host means that server's own host. Returns `None` if the
 /// host is unknown.
-fn address(said: &str, by: &str) -> Option<(String, u16)> {
-    let (host, port) = said.rsplit_once(':')?;
+fn address(announced: &str, by: &str) -> Option<(String, u16)> {
+    let (host, port) = announced.rsplit_once(':')?;
     let by = by.trim_start_matches("redis ").rsplit_once(':')?.0;
     let host = match host {
         UNKNOWN => return None,
@@ -385,17 +389,27 @@ mod tests {
     }
 
     #[test]
-    fn a_server_without_a_host_is_the_one_that_was_asked() {
-        let asked = "redis 10.0.0.1:6379";
-        assert_eq!(address(":6380", asked), Some(("10.0.0.1".into(), 6380)));
-        assert_eq!(address("?:6380", asked), None, "that may be any server");
-        assert_eq!(address("::1:6380", asked), Some(("::1".into(), 6380)));
+    fn a_server_without_a_host_is_the_queried_server() {
+        let queried_server = "redis 10.0.0.1:6379";
+        assert_eq!(
+            address(":6380", queried_server),
+            Some(("10.0.0.1".into(), 6380))
+        );
+        assert_eq!(
+            address("?:6380", queried_server),
+            None,
+            "that may be any server"
+        );
+        assert_eq!(
+            address("::1:6380", queried_server),
+            Some(("::1".into(), 6380))
+        );
         let nil = Value::Array(vec![
             Value::Int(0),
             Value::Int(5460),
             Value::Array(vec![Value::Nil, Value::Int(7000)]),
         ]);
-        let ranges = ranges(&Value::Array(vec![nil]), asked).unwrap();
+        let ranges = ranges(&Value::Array(vec![nil]), queried_server).unwrap();
         assert_eq!(
             (ranges[0].last, ranges[0].host.as_str()),
             (5460, "10.0.0.1")
@@ -404,11 +418,11 @@ mod tests {
 
     /// Redis 7 sends this reply for a server without a host name when `cluster-preferred-endpoint-type` is `hostname`.
     #[test]
-    fn a_server_without_its_name_is_found_at_its_address_and_never_taken_for_the_one_that_was_asked()
-     {
+    fn a_server_without_its_name_is_found_at_its_address_and_never_mistaken_for_the_queried_server()
+    {
         let text = |text: &str| Value::BulkString(text.into());
-        let range = |first, last, more| {
-            let server = vec![text("?"), Value::Int(7000), text("id"), more];
+        let range = |first, last, extra| {
+            let server = vec![text("?"), Value::Int(7000), text("id"), extra];
             Value::Array(vec![
                 Value::Int(first),
                 Value::Int(last),
@@ -416,11 +430,11 @@ mod tests {
             ])
         };
         let known = Value::Array(vec![text("ip"), text("10.0.0.7")]);
-        let answer = Value::Array(vec![
+        let reply = Value::Array(vec![
             range(0, 5460, known),
             range(5461, 16383, Value::Array(Vec::new())),
         ]);
-        let found = ranges(&answer, "redis 10.0.0.1:6379").unwrap();
+        let found = ranges(&reply, "redis 10.0.0.1:6379").unwrap();
         let found: Vec<_> = found
             .iter()
             .map(|range| (range.last, range.host.as_str()))

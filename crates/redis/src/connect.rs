@@ -176,7 +176,7 @@ impl ConnectOptions {
         };
         connected
             .await
-            .map_err(|error| CallError::of_connecting(&name(host, port), &error))
+            .map_err(|error| CallError::from_connect_error(&name(host, port), &error))
     }
 }
 
@@ -200,7 +200,7 @@ pub(super) fn name(host: &str, port: u16) -> String {
 pub(super) struct ServerTarget {
     name: String,
     dial: Arc<ConnectOptions>,
-    place: ServerLocation,
+    location: ServerLocation,
     /// The time that is added to the call timeout on this target's connections.
     extra: Duration,
 }
@@ -222,16 +222,16 @@ struct Sentinels {
 }
 
 impl ServerTarget {
-    pub fn at(dial: &Arc<ConnectOptions>, host: &str, port: u16, extra: Duration) -> Self {
+    pub fn for_address(dial: &Arc<ConnectOptions>, host: &str, port: u16, extra: Duration) -> Self {
         Self {
             name: name(host, port),
             dial: Arc::clone(dial),
-            place: ServerLocation::Here(host.to_owned(), port),
+            location: ServerLocation::Here(host.to_owned(), port),
             extra,
         }
     }
 
-    pub fn of_sentinels(
+    pub fn via_sentinels(
         dial: &Arc<ConnectOptions>,
         addresses: &Arc<[ServerAddress]>,
         (master, password): (&str, Option<&Password>),
@@ -246,7 +246,7 @@ impl ServerTarget {
         Self {
             name: format!("redis {master} (by sentinel)"),
             dial: Arc::clone(dial),
-            place: ServerLocation::Primary {
+            location: ServerLocation::Primary {
                 sentinels,
                 master: master.to_owned(),
             },
@@ -259,39 +259,39 @@ impl ServerTarget {
     }
 
     /// Returns the timeout for one call.
-    pub fn patience(&self) -> Duration {
+    pub fn timeout(&self) -> Duration {
         self.dial.call + self.extra
     }
 
     pub async fn connect(&self) -> Result<MultiplexedConnection, CallError> {
-        match &self.place {
+        match &self.location {
             ServerLocation::Here(host, port) => self.dial.connect(host, *port, self.extra).await,
             ServerLocation::Primary { sentinels, master } => {
-                let mut asked = sentinels.ask_all(master);
+                let mut queries = sentinels.query_all(master);
                 let mut last = CallError::unknown_master("sentinel", master);
                 let mut tried = Vec::new();
                 // Try the replies in the order in which they arrive, so that an unresponsive sentinel, or one that
                 // still reports a former primary, does not block the others.
-                while let Some(answer) = asked.join_next().await {
-                    let (at, place) = match answer {
-                        Ok((at, Ok(place))) => (at, place),
+                while let Some(reply) = queries.join_next().await {
+                    let (at, location) = match reply {
+                        Ok((at, Ok(location))) => (at, location),
                         Ok((_, Err(fault))) => {
                             last = fault;
                             continue;
                         }
                         Err(_) => continue,
                     };
-                    if tried.contains(&place) {
+                    if tried.contains(&location) {
                         continue;
                     }
-                    match self.primary(&place.0, place.1).await {
+                    match self.primary(&location.0, location.1).await {
                         Ok(connection) => {
                             sentinels.good.store(at, Ordering::Relaxed);
                             return Ok(connection);
                         }
                         Err(fault) => last = fault,
                     }
-                    tried.push(place);
+                    tried.push(location);
                 }
                 Err(last)
             }
@@ -310,43 +310,47 @@ type SentinelReply = (usize, Result<(String, u16), CallError>);
 
 impl Sentinels {
     /// Queries all sentinels concurrently, giving the most recently successful one a head start.
-    fn ask_all(self: &Arc<Self>, master: &str) -> JoinSet<SentinelReply> {
+    fn query_all(self: &Arc<Self>, master: &str) -> JoinSet<SentinelReply> {
         let good = self.good.load(Ordering::Relaxed);
-        let mut asked = JoinSet::new();
+        let mut queries = JoinSet::new();
         for at in 0..self.addresses.len() {
             let this = Arc::clone(self);
             let master = master.to_owned();
             let waits = good < self.addresses.len() && good != at;
-            asked.spawn(async move {
+            queries.spawn(async move {
                 if waits {
                     tokio::time::sleep(HEAD_START).await;
                 }
-                (at, this.ask(&this.addresses[at], &master).await)
+                (at, this.query_primary(&this.addresses[at], &master).await)
             });
         }
-        asked
+        queries
     }
 
-    async fn ask(&self, address: &ServerAddress, master: &str) -> Result<(String, u16), CallError> {
+    async fn query_primary(
+        &self,
+        address: &ServerAddress,
+        master: &str,
+    ) -> Result<(String, u16), CallError> {
         let sentinel = format!("sentinel {}:{}", address.host, address.port);
         let connected = self
             .dial
             .connect(&address.host, address.port, Duration::ZERO);
         let mut connection = connected.await?;
-        let mut ask = redis::cmd("SENTINEL");
-        ask.arg("GET-MASTER-ADDR-BY-NAME").arg(master);
-        let answer: Option<(String, u16)> = ask
+        let mut command = redis::cmd("SENTINEL");
+        command.arg("GET-MASTER-ADDR-BY-NAME").arg(master);
+        let reply: Option<(String, u16)> = command
             .query_async(&mut connection)
             .await
-            .map_err(|error| CallError::of_connecting(&sentinel, &error))?;
-        answer.ok_or_else(|| CallError::unknown_master(&sentinel, master))
+            .map_err(|error| CallError::from_connect_error(&sentinel, &error))?;
+        reply.ok_or_else(|| CallError::unknown_master(&sentinel, master))
     }
 }
 
 /// Checks that a server is a primary. A sentinel may still report a server that a failover has just demoted.
 async fn is_primary(connection: &mut MultiplexedConnection, name: &str) -> Result<(), CallError> {
     let role = redis::cmd("ROLE").query_async(connection).await;
-    let role: Value = role.map_err(|error| CallError::of_connecting(name, &error))?;
+    let role: Value = role.map_err(|error| CallError::from_connect_error(name, &error))?;
     let role = match role {
         Value::Array(parts) => parts.into_iter().next(),
         _ => None,
@@ -366,7 +370,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_password_in_an_address_is_refused_and_not_repeated() {
+    fn a_password_in_an_address_is_rejected_and_not_echoed() {
         let refused = ServerAddress::parse("redis://joe:s3cret@cache:6379")
             .err()
             .unwrap();

@@ -108,12 +108,12 @@ impl SharedConnection {
             line: self,
             number: open.number,
             since: Instant::now(),
-            answered: false,
+            has_reply: false,
         };
         let reply = request.send(open.connection, asking).await;
-        watch.answered = true;
+        watch.has_reply = true;
         reply.map_err(|error| {
-            let fault = CallError::of_call(self.0.target.name(), &error);
+            let fault = CallError::from_call_error(self.0.target.name(), &error);
             if fault.is_of_connection() {
                 self.leave(open.number);
             }
@@ -126,25 +126,25 @@ impl SharedConnection {
             return Ok(open);
         }
         let mut attempt = self.attempt()?;
-        let made = attempt.wait_for(Option::is_some).await;
-        let made = made.ok().and_then(|made| made.clone());
+        let result = attempt.wait_for(Option::is_some).await;
+        let result = result.ok().and_then(|result| result.clone());
         // The connecting task ends without a result only when the process is exiting.
-        let ended = || {
+        let stopped_error = || {
             Err(CallError::new(
                 CallErrorKind::Busy,
                 self.0.target.name(),
                 "the connection attempt was aborted",
             ))
         };
-        made.unwrap_or_else(ended)
+        result.unwrap_or_else(stopped_error)
     }
 
     /// Returns the connection attempt in progress, or starts a new one. Within [`PAUSE`] of a failed attempt, returns
     /// that attempt's error instead.
     fn attempt(&self) -> Result<ConnectResult, CallError> {
         let mut connecting = self.connecting();
-        let is_under_way = |attempt: &&ConnectResult| attempt.has_changed().is_ok();
-        if let Some(attempt) = connecting.attempt.as_ref().filter(is_under_way) {
+        let in_progress = |attempt: &&ConnectResult| attempt.has_changed().is_ok();
+        if let Some(attempt) = connecting.attempt.as_ref().filter(in_progress) {
             return Ok(attempt.clone());
         }
         // An attempt may have succeeded since the caller checked. In that case, use its connection.
@@ -155,17 +155,17 @@ impl SharedConnection {
             Some((at, fault)) if at.elapsed() < PAUSE => return Err(fault.clone()),
             _ => {}
         }
-        let (tell, told) = watch::channel(None);
-        connecting.attempt = Some(told.clone());
+        let (sender, receiver) = watch::channel(None);
+        connecting.attempt = Some(receiver.clone());
         let line = self.clone();
         // This task always ends, because every step of connecting has a timeout.
         tokio::spawn(async move {
-            let made = line.0.target.connect().await;
-            let made = made.map(|connection| line.opened(connection));
-            line.connecting().failed = made.as_ref().err().map(|f| (Instant::now(), f.clone()));
-            let _ = tell.send(Some(made));
+            let result = line.0.target.connect().await;
+            let result = result.map(|connection| line.opened(connection));
+            line.connecting().failed = result.as_ref().err().map(|f| (Instant::now(), f.clone()));
+            let _ = sender.send(Some(result));
         });
-        Ok(told)
+        Ok(receiver)
     }
 
     fn opened(&self, connection: MultiplexedConnection) -> OpenConnection {
@@ -241,13 +241,13 @@ struct AbandonGuard<'a> {
     line: &'a SharedConnection,
     number: u64,
     since: Instant,
-    answered: bool,
+    has_reply: bool,
 }
 
 impl Drop for AbandonGuard<'_> {
     fn drop(&mut self) {
         // A call that was dropped early is no evidence that the connection is broken.
-        if !self.answered && self.since.elapsed() >= self.line.0.target.patience() / 2 {
+        if !self.has_reply && self.since.elapsed() >= self.line.0.target.timeout() / 2 {
             self.line.leave(self.number);
         }
     }

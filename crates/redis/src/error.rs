@@ -55,18 +55,18 @@ pub(super) enum CallErrorKind {
 
 impl CallError {
     /// Creates the error for a request that was sent or may have been sent.
-    pub fn of_call(server: &str, error: &RedisError) -> Self {
+    pub fn from_call_error(server: &str, error: &RedisError) -> Self {
         Self::new(
             kind(error).unwrap_or(CallErrorKind::Ambiguous),
             server,
-            &words(error),
+            &error_text(error),
         )
     }
 
     /// Creates the error for a failed connection attempt, in which case the request was not sent.
-    pub fn of_connecting(server: &str, error: &RedisError) -> Self {
+    pub fn from_connect_error(server: &str, error: &RedisError) -> Self {
         let kind = kind(error).filter(|kind| *kind == CallErrorKind::Busy);
-        let text = format!("cannot connect: {}", words(error));
+        let text = format!("cannot connect: {}", error_text(error));
         Self::new(kind.unwrap_or(CallErrorKind::Refused), server, &text)
     }
 
@@ -135,8 +135,9 @@ fn kind(error: &RedisError) -> Option<CallErrorKind> {
 fn code(error: &RedisError) -> Option<&str> {
     match error.code()? {
         "ERR" => {
-            let held = error.detail().and_then(|detail| detail.split_once(": -"));
-            held.and_then(|(_, held)| held.split_whitespace().next())
+            let nested = error.detail().and_then(|detail| detail.split_once(": -"));
+            nested
+                .and_then(|(_, nested)| nested.split_whitespace().next())
                 .or(Some("ERR"))
         }
         code => Some(code),
@@ -144,7 +145,7 @@ fn code(error: &RedisError) -> Option<&str> {
 }
 
 /// Returns the server's error message, or the client library's message if the server sent none.
-fn words(error: &RedisError) -> String {
+fn error_text(error: &RedisError) -> String {
     match (error.code(), error.detail()) {
         (Some(code), Some(detail)) => format!("{code} {detail}"),
         (Some(code), None) => code.to_owned(),
@@ -159,13 +160,13 @@ fn words(error: &RedisError) -> String {
 mod tests {
     use super::*;
 
-    fn answered(line: &str) -> CallError {
+    fn server_error(line: &str) -> CallError {
         let value = redis::parse_redis_value(format!("-{line}\r\n").as_bytes()).unwrap();
-        CallError::of_call("redis", &value.extract_error().unwrap_err())
+        CallError::from_call_error("redis", &value.extract_error().unwrap_err())
     }
 
     #[test]
-    fn an_answer_that_comes_before_any_write_is_definite() {
+    fn a_response_that_comes_before_any_write_is_definite() {
         for (line, kind) in [
             (
                 "LOADING Redis is loading the dataset in memory",
@@ -212,43 +213,43 @@ mod tests {
                 CallErrorKind::Ask("10.0.0.1:6381".into()),
             ),
         ] {
-            assert_eq!(answered(line).kind, kind, "{line}");
+            assert_eq!(server_error(line).kind, kind, "{line}");
         }
     }
 
     #[test]
     fn an_older_servers_script_error_is_read_by_the_code_within() {
         let old = "ERR Error running script (call to f_1): @user_script:16: @user_script: 16: ";
-        let oom = answered(&format!("{old}-OOM command not allowed"));
+        let oom = server_error(&format!("{old}-OOM command not allowed"));
         assert_eq!(oom.kind, CallErrorKind::Refused);
-        let replica = answered(&format!("{old}-READONLY You can't write"));
+        let replica = server_error(&format!("{old}-READONLY You can't write"));
         assert_eq!(replica.kind, CallErrorKind::Busy);
     }
 
     #[test]
-    fn what_nobody_knows_is_ambiguous() {
+    fn an_unknown_error_is_ambiguous() {
         for line in [
             "ERR Error running script",
             "NOVELTY of a later version",
             "NOPERM User joe has no permissions to run 'pexpireat' script: 1, on @user_script:16.",
         ] {
-            assert_eq!(answered(line).kind, CallErrorKind::Ambiguous, "{line}");
+            assert_eq!(server_error(line).kind, CallErrorKind::Ambiguous, "{line}");
         }
         let cut = RedisError::from(std::io::Error::from(std::io::ErrorKind::ConnectionReset));
         assert_eq!(
-            CallError::of_call("redis", &cut).kind,
+            CallError::from_call_error("redis", &cut).kind,
             CallErrorKind::Ambiguous
         );
         assert_eq!(
-            CallError::of_connecting("redis", &cut).kind,
+            CallError::from_connect_error("redis", &cut).kind,
             CallErrorKind::Refused
         );
     }
 
     #[test]
-    fn the_servers_own_words_are_kept() {
+    fn the_servers_error_message_is_preserved() {
         assert_eq!(
-            answered("OOM command not allowed").text,
+            server_error("OOM command not allowed").text,
             "redis: OOM command not allowed"
         );
     }

@@ -41,22 +41,26 @@ impl ServerInfo {
 }
 
 /// Runs all checks on one server and returns the findings.
-pub(super) fn judge(server: &str, info: &ServerInfo, settings: &RedisSettings) -> Vec<Finding> {
-    let mut judge = ServerCheck {
+pub(super) fn check_server(
+    server: &str,
+    info: &ServerInfo,
+    settings: &RedisSettings,
+) -> Vec<Finding> {
+    let mut validate = ServerCheck {
         server,
         info,
         settings,
         found: Vec::new(),
     };
-    judge.version();
-    judge.mode();
-    judge.eviction();
-    judge.evicted();
-    judge.persistence();
-    judge.log_failure();
-    judge.replication();
-    judge.waiting();
-    judge.found
+    validate.version();
+    validate.mode();
+    validate.eviction();
+    validate.evicted();
+    validate.persistence();
+    validate.log_failure();
+    validate.replication();
+    validate.waiting();
+    validate.found
 }
 
 struct ServerCheck<'a> {
@@ -67,9 +71,9 @@ struct ServerCheck<'a> {
 }
 
 impl ServerCheck<'_> {
-    fn say(&mut self, gravity: FindingSeverity, what: &str, hint: &str) {
-        let what = format!("{} {what}", self.server);
-        self.found.push(Finding::new(gravity, what).hint(hint));
+    fn add_finding(&mut self, severity: FindingSeverity, message: &str, hint: &str) {
+        let message = format!("{} {message}", self.server);
+        self.found.push(Finding::new(severity, message).hint(hint));
     }
 
     fn version(&mut self) {
@@ -81,21 +85,21 @@ impl ServerCheck<'_> {
         if major.is_some_and(|major: u32| major >= OLDEST) {
             return;
         }
-        let what = format!(
+        let message = format!(
             "runs version {version:?}, in which a script cannot write after it has read the time"
         );
         let hint = format!("use Redis {OLDEST}.0 or newer, or Valkey");
-        self.say(FindingSeverity::Error, &what, &hint);
+        self.add_finding(FindingSeverity::Error, &message, &hint);
     }
 
     fn mode(&mut self) {
         match (self.info.is("cluster_enabled"), self.settings.cluster) {
-            (true, false) => self.say(
+            (true, false) => self.add_finding(
                 FindingSeverity::Error,
                 "is part of a cluster, but is configured as a single server",
                 "set cluster = true",
             ),
-            (false, true) => self.say(
+            (false, true) => self.add_finding(
                 FindingSeverity::Error,
                 "is a single server, but is configured as a cluster",
                 "set cluster = false",
@@ -109,7 +113,7 @@ impl ServerCheck<'_> {
         if policy == "noeviction" {
             return;
         }
-        let what = format!(
+        let message = format!(
             "may evict claims when its memory is full (maxmemory-policy is {policy:?}): \
              a delivery of an event whose claim was evicted is queued again"
         );
@@ -118,9 +122,9 @@ impl ServerCheck<'_> {
         } else {
             FindingSeverity::Error
         };
-        self.say(
+        self.add_finding(
             severity,
-            &what,
+            &message,
             "set maxmemory-policy to noeviction on the server (for a managed server, in its \
              parameter group), or set allow_eviction = true if occasional duplicates are \
              acceptable",
@@ -132,17 +136,17 @@ impl ServerCheck<'_> {
         if evicted == 0 {
             return;
         }
-        let what = format!("has evicted {evicted} keys since it started");
-        self.say(
+        let message = format!("has evicted {evicted} keys since it started");
+        self.add_finding(
             FindingSeverity::Warning,
-            &what,
+            &message,
             "give the server more memory, or set maxmemory-policy to noeviction",
         );
     }
 
     fn persistence(&mut self) {
         if self.info.is("aof_enabled") {
-            return self.say(
+            return self.add_finding(
                 FindingSeverity::Note,
                 "logs its writes (AOF): a crash loses the claims that have not been synced yet \
                  (the last second's, with appendfsync everysec)",
@@ -154,7 +158,7 @@ impl ServerCheck<'_> {
         } else {
             FindingSeverity::Warning
         };
-        self.say(
+        self.add_finding(
             severity,
             "does not log its writes (AOF is off): a restart loses the claims made since its last \
              snapshot, or all claims if there is no snapshot",
@@ -168,7 +172,7 @@ impl ServerCheck<'_> {
         if !failed {
             return;
         }
-        self.say(
+        self.add_finding(
             FindingSeverity::Warning,
             "failed its last AOF or snapshot write, and may reject claims",
             "check the server's disk and log",
@@ -178,28 +182,28 @@ impl ServerCheck<'_> {
     fn replication(&mut self) {
         let replicas = self.info.number("connected_slaves");
         if self.info.text("role") == "slave" {
-            return self.say(
+            return self.add_finding(
                 FindingSeverity::Error,
                 "is a replica, which cannot store claims",
                 "configure the address of the primary, or of its sentinels",
             );
         }
         if replicas == 0 {
-            return self.say(
+            return self.add_finding(
                 FindingSeverity::Note,
                 "has no replica: while it is down, no event can be claimed and each source's \
                  `claim_outage` setting applies",
                 "",
             );
         }
-        let what = format!(
+        let message = format!(
             "has {replicas} {}: a failover loses the claims that have not reached the promoted replica",
             match replicas {
                 1 => "replica",
                 _ => "replicas",
             }
         );
-        self.say(FindingSeverity::Note, &what, "");
+        self.add_finding(FindingSeverity::Note, &message, "");
     }
 
     fn waiting(&mut self) {
@@ -208,13 +212,13 @@ impl ServerCheck<'_> {
         if replicas >= wanted {
             return;
         }
-        let what = format!(
+        let message = format!(
             "has {replicas} of the {wanted} replicas that settlements wait for: until there are \
              enough, a failover may lose the newest claims"
         );
-        self.say(
+        self.add_finding(
             FindingSeverity::Warning,
-            &what,
+            &message,
             "add replicas, or lower wait_replicas",
         );
     }
@@ -224,32 +228,32 @@ impl ServerCheck<'_> {
 mod tests {
     use super::*;
 
-    const FIT: &str = "# Server\r\nredis_version:7.0.15\r\n# Memory\r\nmaxmemory_policy:noeviction\r\n\
+    const SUITABLE_SERVER_INFO: &str = "# Server\r\nredis_version:7.0.15\r\n# Memory\r\nmaxmemory_policy:noeviction\r\n\
         aof_enabled:1\r\nrole:master\r\nconnected_slaves:0\r\ncluster_enabled:0\r\nevicted_keys:0\r\n";
 
-    fn judged(change: (&str, &str), settings: &RedisSettings) -> Vec<Finding> {
-        let info = ServerInfo::parse(&FIT.replace(change.0, change.1));
-        judge("redis a:1", &info, settings)
+    fn findings_with(change: (&str, &str), settings: &RedisSettings) -> Vec<Finding> {
+        let info = ServerInfo::parse(&SUITABLE_SERVER_INFO.replace(change.0, change.1));
+        check_server("redis a:1", &info, settings)
     }
 
     fn worst(change: (&str, &str), settings: &RedisSettings) -> Finding {
-        let found = judged(change, settings).into_iter();
-        found.max_by_key(|finding| finding.gravity).unwrap()
+        let found = findings_with(change, settings).into_iter();
+        found.max_by_key(|finding| finding.severity).unwrap()
     }
 
     #[test]
-    fn a_fit_server_is_only_described() {
-        let found = judged(("", ""), &RedisSettings::default());
+    fn a_suitable_server_is_only_described() {
+        let found = findings_with(("", ""), &RedisSettings::default());
         assert!(
             found
                 .iter()
-                .all(|finding| finding.gravity == FindingSeverity::Note)
+                .all(|finding| finding.severity == FindingSeverity::Note)
         );
         assert_eq!(found.len(), 2, "{found:?}");
     }
 
     #[test]
-    fn what_makes_a_server_unfit_is_an_error() {
+    fn an_unsuitable_server_configuration_is_an_error() {
         let plain = RedisSettings::default;
         let strict = RedisSettings {
             require_persistence: true,
@@ -269,7 +273,7 @@ mod tests {
             (("", ""), cluster),
         ] {
             assert_eq!(
-                worst(change, &settings).gravity,
+                worst(change, &settings).severity,
                 FindingSeverity::Error,
                 "{change:?}"
             );
@@ -277,7 +281,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_a_risk_is_a_warning() {
+    fn a_risky_server_configuration_is_a_warning() {
         let lenient = RedisSettings {
             allow_eviction: true,
             ..RedisSettings::default()
@@ -289,7 +293,7 @@ mod tests {
             ("# Memory", "aof_last_write_status:err"),
         ] {
             assert_eq!(
-                worst(change, &lenient).gravity,
+                worst(change, &lenient).severity,
                 FindingSeverity::Warning,
                 "{change:?}"
             );
@@ -297,29 +301,38 @@ mod tests {
     }
 
     #[test]
-    fn a_missing_replica_keeps_nobody_from_starting() {
+    fn a_missing_replica_does_not_prevent_startup() {
         let waiting = RedisSettings {
             wait_replicas: 2,
             ..RedisSettings::default()
         };
-        let told = worst(("connected_slaves:0", "connected_slaves:1"), &waiting);
-        assert_eq!(told.gravity, FindingSeverity::Warning, "{}", told.what);
-        assert!(told.what.contains("1 of the 2 replicas"), "{}", told.what);
-        let enough = judged(("connected_slaves:0", "connected_slaves:2"), &waiting);
+        let reported = worst(("connected_slaves:0", "connected_slaves:1"), &waiting);
+        assert_eq!(
+            reported.severity,
+            FindingSeverity::Warning,
+            "{}",
+            reported.message
+        );
+        assert!(
+            reported.message.contains("1 of the 2 replicas"),
+            "{}",
+            reported.message
+        );
+        let enough = findings_with(("connected_slaves:0", "connected_slaves:2"), &waiting);
         assert!(
             enough
                 .iter()
-                .all(|finding| finding.gravity == FindingSeverity::Note)
+                .all(|finding| finding.severity == FindingSeverity::Note)
         );
     }
 
     #[test]
-    fn a_newer_server_is_fit() {
-        let found = judged(("7.0.15", "10.2.1"), &RedisSettings::default());
+    fn a_newer_server_is_suitable() {
+        let found = findings_with(("7.0.15", "10.2.1"), &RedisSettings::default());
         assert!(
             found
                 .iter()
-                .all(|finding| finding.gravity == FindingSeverity::Note)
+                .all(|finding| finding.severity == FindingSeverity::Note)
         );
     }
 }

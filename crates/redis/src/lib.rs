@@ -54,7 +54,7 @@ const RESOLUTION: Duration = Duration::from_millis(1);
 
 /// The maximum duration that is passed to a script: 100 years. Lua numbers are floating point, and are exact only up to
 /// 2^53.
-const LONGEST_MS: u64 = 100 * 365 * 86_400 * 1000;
+const MAX_DURATION_MS: u64 = 100 * 365 * 86_400 * 1000;
 
 /// The latest expiry time for a key, in seconds since the Unix epoch (the year 5138).
 const LAST_SECOND: u64 = 100_000_000_000;
@@ -79,7 +79,7 @@ struct Scripts {
     settle: Script,
     release: Script,
     forget: Script,
-    look: Script,
+    get_claim: Script,
 }
 
 struct Script {
@@ -101,7 +101,7 @@ impl Scripts {
             settle: Script::new(include_str!("settle.lua")),
             release: Script::new(include_str!("release.lua")),
             forget: Script::new(include_str!("forget.lua")),
-            look: Script::new(include_str!("look.lua")),
+            get_claim: Script::new(include_str!("look.lua")),
         }
     }
 }
@@ -115,13 +115,13 @@ impl RedisStore {
     ) -> Result<Self, RedisOpenError> {
         let store = Self::connect(settings, skew)?;
         let unreachable = |error: StoreError| RedisOpenError::Unreachable(error.to_string());
-        let findings = store.ask().await.map_err(unreachable)?;
+        let findings = store.inspect_servers().await.map_err(unreachable)?;
         let (errors, rest): (Vec<_>, Vec<_>) = findings.into_iter().partition(Finding::is_error);
         if !errors.is_empty() {
-            return Err(RedisOpenError::Unfit(errors));
+            return Err(RedisOpenError::Unsuitable(errors));
         }
         for finding in rest {
-            if finding.gravity == FindingSeverity::Warning {
+            if finding.severity == FindingSeverity::Warning {
                 tracing::warn!(target: LOG_TARGET, "{finding}");
             } else {
                 tracing::info!(target: LOG_TARGET, "{finding}");
@@ -146,7 +146,7 @@ impl RedisStore {
 
     /// Checks each primary and reports whether it may evict claims, which claims a crash or failover would lose, and
     /// whether it accepts claims at all.
-    async fn ask(&self) -> Result<Vec<Finding>, StoreError> {
+    async fn inspect_servers(&self) -> Result<Vec<Finding>, StoreError> {
         let mut findings = Vec::new();
         for node in self.route.primaries().await? {
             let request = RedisRequest {
@@ -155,16 +155,16 @@ impl RedisStore {
             };
             let reply = node.call(&request, false).await?;
             let info = ServerInfo::parse(record::text(&reply.value).map_err(unreadable)?);
-            findings.extend(inspect::judge(node.name(), &info, &self.settings));
+            findings.extend(inspect::check_server(node.name(), &info, &self.settings));
         }
         if findings.iter().all(|found| !found.is_error()) {
-            findings.extend(self.try_it().await);
+            findings.extend(self.probe().await);
         }
         Ok(findings)
     }
 
     /// Claims and releases a test event, to detect missing permissions and a server that is out of memory.
-    async fn try_it(&self) -> Option<Finding> {
+    async fn probe(&self) -> Option<Finding> {
         let token = ClaimToken::new();
         let request = ClaimRequest {
             key: format!("check.{}", record::token_text(token)),
@@ -188,7 +188,7 @@ impl RedisStore {
         // error text.
         let is_permission = ["NOPERM", "can't run this command"]
             .iter()
-            .any(|said| text.contains(said));
+            .any(|phrase| text.contains(phrase));
         Some(match error {
             StoreError::Busy(_) | StoreError::Ambiguous(_) if !is_permission => {
                 // A transient error does not prevent startup, because real claims are retried too.
@@ -241,11 +241,11 @@ impl RedisStore {
         wait: Option<ReplicaWait>,
     ) -> Result<RedisReply, CallError> {
         let request = RedisRequest { command, wait };
-        let asked = self.clock.wall_ms();
+        let sent_at = self.clock.wall_ms();
         let reply = self.route.call(key, &request).await?;
         if let Ok((time, _)) = record::timed(&reply.value) {
             self.skew
-                .observe(asked, self.clock.wall_ms(), time, RESOLUTION);
+                .observe(sent_at, self.clock.wall_ms(), time, RESOLUTION);
         }
         Ok(reply)
     }
@@ -281,21 +281,22 @@ impl ServerRouter {
                  hint: set cluster = true, or set the master name that the sentinels use",
             )),
             (None, false) => {
-                let target = |extra| ServerTarget::at(&dial, &first.host, first.port, extra);
-                Ok(Self::one(target, extra))
+                let target =
+                    |extra| ServerTarget::for_address(&dial, &first.host, first.port, extra);
+                Ok(Self::single(target, extra))
             }
             (Some(master), false) => {
                 let addresses: Arc<[ServerAddress]> = addresses.drain(..).collect();
                 let password = settings.sentinel_password.as_ref();
                 let target = |extra| {
-                    ServerTarget::of_sentinels(&dial, &addresses, (master, password), extra)
+                    ServerTarget::via_sentinels(&dial, &addresses, (master, password), extra)
                 };
-                Ok(Self::one(target, extra))
+                Ok(Self::single(target, extra))
             }
         }
     }
 
-    fn one(target: impl Fn(Duration) -> ServerTarget, extra: Duration) -> Self {
+    fn single(target: impl Fn(Duration) -> ServerTarget, extra: Duration) -> Self {
         Self::One(Arc::new(Node::new(target(Duration::ZERO), target(extra))))
     }
 
@@ -320,18 +321,18 @@ fn unreadable(foreign: UnexpectedReply) -> StoreError {
 }
 
 /// Returns the elements of a script's reply that follow the server time.
-fn answer(reply: &RedisReply) -> Result<&[Value], StoreError> {
-    let (_, answer) = record::timed(&reply.value).map_err(unreadable)?;
-    Ok(answer)
+fn reply_values(reply: &RedisReply) -> Result<&[Value], StoreError> {
+    let (_, values) = record::timed(&reply.value).map_err(unreadable)?;
+    Ok(values)
 }
 
 fn ms(duration: Duration) -> String {
-    millis(duration).min(LONGEST_MS).to_string()
+    millis(duration).min(MAX_DURATION_MS).to_string()
 }
 
 impl Inspect for RedisStore {
     async fn inspect(&self) -> Inspection {
-        let findings = self.ask().await.unwrap_or_else(|error| {
+        let findings = self.inspect_servers().await.unwrap_or_else(|error| {
             let finding = Finding::error(error.to_string());
             let hint = "check the network, and `store.redis.nodes`";
             vec![finding.hint(hint).passing()]
@@ -363,7 +364,7 @@ impl ClaimStore for RedisStore {
         ];
         let script = &self.scripts.claim;
         let reply = self.run(script, &request.key, &arguments, None).await?;
-        record::claimed(answer(&reply)?).map_err(unreadable)
+        record::claimed(reply_values(&reply)?).map_err(unreadable)
     }
 
     async fn settle(&self, settlement: &Settlement) -> Result<Replication, StoreError> {
@@ -377,44 +378,44 @@ impl ClaimStore for RedisStore {
         arguments.extend(fields.iter().flat_map(|(field, value)| [*field, &**value]));
         let script = &self.scripts.settle;
         let reply = self.run(script, &settlement.key, &arguments, wait).await?;
-        answer(&reply)?;
+        reply_values(&reply)?;
         Ok(if reply.confirmed < self.settings.wait_replicas {
-            Replication::ByTooFew
+            Replication::UnderReplicated
         } else {
-            Replication::Safely
+            Replication::Durable
         })
     }
 
-    async fn release(&self, key: &str, token: ClaimToken, how: Release) -> Result<(), StoreError> {
-        let how = match how {
+    async fn release(&self, key: &str, token: ClaimToken, mode: Release) -> Result<(), StoreError> {
+        let mode = match mode {
             Release::Delete => "delete",
             Release::EndLease => "end",
         };
-        let arguments = [&record::token_text(token), how];
+        let arguments = [&record::token_text(token), mode];
         let reply = self
             .run(&self.scripts.release, key, &arguments, None)
             .await?;
-        answer(&reply).map(drop)
+        reply_values(&reply).map(drop)
     }
 
-    async fn forget(&self, key: &str, asked: &ReopenRequest) -> Result<bool, StoreError> {
+    async fn forget(&self, key: &str, request: &ReopenRequest) -> Result<bool, StoreError> {
         let arguments: [&str; 3] = [
-            &asked.generation.to_string(),
+            &request.generation.to_string(),
             &record::token_text(ClaimToken::new()),
-            asked.queue.as_deref().unwrap_or_default(),
+            request.queue.as_deref().unwrap_or_default(),
         ];
         let reply = self
             .run(&self.scripts.forget, key, &arguments, None)
             .await?;
-        match answer(&reply)? {
+        match reply_values(&reply)? {
             [forgotten] => Ok(record::text(forgotten).map_err(unreadable)? == "1"),
-            _ => Err(unreadable(UnexpectedReply::of(&reply.value))),
+            _ => Err(unreadable(UnexpectedReply::new(&reply.value))),
         }
     }
 
-    async fn look(&self, key: &str) -> Result<Option<Claim>, StoreError> {
-        let reply = self.run(&self.scripts.look, key, &[], None).await?;
-        let hash = answer(&reply)?.first();
+    async fn get_claim(&self, key: &str) -> Result<Option<Claim>, StoreError> {
+        let reply = self.run(&self.scripts.get_claim, key, &[], None).await?;
+        let hash = reply_values(&reply)?.first();
         hash.map(record::claim).transpose().map_err(unreadable)
     }
 }

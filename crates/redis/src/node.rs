@@ -38,7 +38,7 @@ impl Node {
     pub fn new(target: ServerTarget, waiting: ServerTarget) -> Self {
         let target = Arc::new(target);
         let waiting = Arc::new(waiting);
-        let waits = waiting.patience() > target.patience();
+        let waits = waiting.timeout() > target.timeout();
         let lines = (0..WAITING_LINES).map(|_| SharedConnection::new(Arc::clone(&waiting)));
         Self {
             line: SharedConnection::new(Arc::clone(&target)),

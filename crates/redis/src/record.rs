@@ -24,9 +24,9 @@ const NUMBERS: &[&str] = &[
 pub(super) struct UnexpectedReply(pub String);
 
 impl UnexpectedReply {
-    pub fn of(what: &impl std::fmt::Debug) -> Self {
+    pub fn new(reply: &impl std::fmt::Debug) -> Self {
         Self(format!(
-            "unexpected record or reply from Redis: {what:.300?}"
+            "unexpected record or reply from Redis: {reply:.300?}"
         ))
     }
 }
@@ -40,7 +40,7 @@ pub(super) fn token_text(token: ClaimToken) -> String {
 }
 
 fn token(text: &str) -> Result<ClaimToken, UnexpectedReply> {
-    serde_json::from_value(Json::from(text)).map_err(|_| UnexpectedReply::of(&text))
+    serde_json::from_value(Json::from(text)).map_err(|_| UnexpectedReply::new(&text))
 }
 
 /// Returns the hash fields and values for a claim.
@@ -85,7 +85,7 @@ pub(super) fn fields(claim: &Claim) -> Vec<(&'static str, Cow<'_, str>)> {
 
 /// Parses the reply of `HGETALL` as a claim.
 pub(super) fn claim(hash: &Value) -> Result<Claim, UnexpectedReply> {
-    let foreign = || UnexpectedReply::of(hash);
+    let foreign = || UnexpectedReply::new(hash);
     let Value::Array(flat) = hash else {
         return Err(foreign());
     };
@@ -106,9 +106,9 @@ pub(super) fn claim(hash: &Value) -> Result<Claim, UnexpectedReply> {
 }
 
 /// Parses the elements of the claim script's reply that follow the server time.
-pub(super) fn claimed(answer: &[Value]) -> Result<ClaimResult, UnexpectedReply> {
-    let foreign = || UnexpectedReply::of(&answer);
-    let (outcome, rest) = answer.split_first().ok_or_else(foreign)?;
+pub(super) fn claimed(reply: &[Value]) -> Result<ClaimResult, UnexpectedReply> {
+    let foreign = || UnexpectedReply::new(&reply);
+    let (outcome, rest) = reply.split_first().ok_or_else(foreign)?;
     match (text(outcome)?, rest) {
         ("owner", [generation, group, queue, first_at, taken_over]) => {
             Ok(ClaimResult::Owner(Grant {
@@ -131,28 +131,30 @@ pub(super) fn claimed(answer: &[Value]) -> Result<ClaimResult, UnexpectedReply> 
 
 /// Splits a script's reply into its first element, which is the server time in milliseconds since the Unix epoch, and
 /// the remaining elements.
-pub(super) fn timed(answer: &Value) -> Result<(u64, &[Value]), UnexpectedReply> {
-    match answer {
+pub(super) fn timed(reply: &Value) -> Result<(u64, &[Value]), UnexpectedReply> {
+    match reply {
         Value::Array(parts) => match parts.split_first() {
             Some((time, rest)) => Ok((number(time)?, rest)),
-            None => Err(UnexpectedReply::of(answer)),
+            None => Err(UnexpectedReply::new(reply)),
         },
-        _ => Err(UnexpectedReply::of(answer)),
+        _ => Err(UnexpectedReply::new(reply)),
     }
 }
 
 pub(super) fn text(value: &Value) -> Result<&str, UnexpectedReply> {
     match value {
         Value::BulkString(bytes) => {
-            std::str::from_utf8(bytes).map_err(|_| UnexpectedReply::of(value))
+            std::str::from_utf8(bytes).map_err(|_| UnexpectedReply::new(value))
         }
         Value::SimpleString(text) => Ok(text),
-        _ => Err(UnexpectedReply::of(value)),
+        _ => Err(UnexpectedReply::new(value)),
     }
 }
 
 fn number<N: std::str::FromStr>(value: &Value) -> Result<N, UnexpectedReply> {
-    text(value)?.parse().map_err(|_| UnexpectedReply::of(value))
+    text(value)?
+        .parse()
+        .map_err(|_| UnexpectedReply::new(value))
 }
 
 #[cfg(test)]
@@ -192,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn a_record_comes_back_as_it_was() {
+    fn a_record_round_trips() {
         let open = Claim {
             accepted_at: None,
             response: None,
@@ -218,12 +220,12 @@ mod tests {
     }
 
     #[test]
-    fn the_owner_of_a_running_lease_is_told_with_what_is_left() {
+    fn an_active_lease_reports_its_owner_and_remaining_time() {
         let owner = ClaimToken::new();
-        let answer = ["in flight", "150", &token_text(owner)];
-        let answer = answer.map(|text| Value::BulkString(text.into()));
+        let reply = ["in flight", "150", &token_text(owner)];
+        let reply = reply.map(|text| Value::BulkString(text.into()));
         assert_eq!(
-            claimed(&answer),
+            claimed(&reply),
             Ok(ClaimResult::InFlight {
                 lease_left: Duration::from_millis(150),
                 owner,
@@ -232,7 +234,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_record_is_an_error() {
+    fn a_malformed_record_is_an_error() {
         let wrong = Value::Array(vec![Value::BulkString(b"state".to_vec()), Value::Nil]);
         assert!(claim(&wrong).is_err());
         assert!(claim(&Value::Array(Vec::new())).is_err());
@@ -241,12 +243,12 @@ mod tests {
     }
 
     #[test]
-    fn the_servers_time_is_told_from_its_answer() {
-        let answer = Value::Array(vec![
+    fn the_server_time_is_parsed_from_the_reply() {
+        let reply = Value::Array(vec![
             Value::BulkString(b"1700000000123".to_vec()),
             Value::BulkString(b"kept".to_vec()),
         ]);
-        let (time, rest) = timed(&answer).unwrap();
+        let (time, rest) = timed(&reply).unwrap();
         assert_eq!((time, rest.len()), (1_700_000_000_123, 1));
     }
 }

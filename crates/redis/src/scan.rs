@@ -119,10 +119,10 @@ fn pattern(prefix: &str) -> String {
 /// Parses the reply of `SCAN`. A key that is not UTF-8 cannot be a claim's, and is skipped.
 fn parse_page(reply: &Value) -> Result<(String, Vec<String>), UnexpectedReply> {
     let Value::Array(parts) = reply else {
-        return Err(UnexpectedReply::of(reply));
+        return Err(UnexpectedReply::new(reply));
     };
     let [position, Value::Array(keys)] = parts.as_slice() else {
-        return Err(UnexpectedReply::of(reply));
+        return Err(UnexpectedReply::new(reply));
     };
     let keys = keys.iter().filter_map(|key| record::text(key).ok());
     let keys = keys.map(str::to_owned).collect();

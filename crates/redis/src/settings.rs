@@ -140,7 +140,7 @@ pub enum RedisOpenError {
     Unreachable(String),
     /// A server is reachable but unsuitable for storing claims.
     #[error("{}", list(.0))]
-    Unfit(Vec<Finding>),
+    Unsuitable(Vec<Finding>),
 }
 
 fn list(findings: &[Finding]) -> String {

@@ -57,7 +57,7 @@ impl ApiService {
         let parking = worker
             .slot
             .get()
-            .map(ParkingHandle::of)
+            .map(ParkingHandle::from_worker)
             .or_else(|| remote_parking.clone());
         let (records, expected) = runtime.block_on(ControlRecords::read(settings, parking));
         let snapshot = api.directory.join(match settings.role {
@@ -81,7 +81,7 @@ impl ApiService {
             Arc::clone(&clock),
             metrics.clone(),
         );
-        let follower = follower.map_err(|error| ServiceError::because(&error))?;
+        let follower = follower.map_err(|error| ServiceError::from_error(&error))?;
         worker.follow(follower.clone());
         let handler = Arc::new(Api::new(
             Arc::clone(&host) as _,
@@ -100,7 +100,7 @@ impl ApiService {
 
     /// Rejects a reload that would move the store, take over a tenant of the API, or drop a key that tenants need. If the store is
     /// unreachable, the reload is accepted. This method blocks.
-    pub fn judge(&self, control: &ControlSettings) -> Result<(), String> {
+    pub fn validate(&self, control: &ControlSettings) -> Result<(), String> {
         let before = self.host.settings();
         if control.location.to_string() != before.location.to_string() {
             return Err(format!(
@@ -151,17 +151,17 @@ impl ApiService {
     pub fn report(&self, gateway: &Gateway<Backends>, readiness: &Readiness) {
         let context = self.host.context.load();
         let settings = &context.active.loaded.settings;
-        let mut all = self.follower.troubles();
-        let is_grave = settings.role != Role::Worker
+        let mut all = self.follower.problems();
+        let is_severe = settings.role != Role::Worker
             && settings.sources.is_empty()
             && !self.follower.has_loaded();
-        if is_grave {
+        if is_severe {
             all.push(
                 "this gateway has no sources until it has loaded the tenants of the management API"
                     .into(),
             );
         }
-        readiness.control_trouble(HealthProblems { all, is_grave });
+        readiness.set_control_problems(HealthProblems { all, is_severe });
         // The history is usually in the same database, where new tables would make a restore fail.
         let is_shared = settings.api.as_ref().is_some_and(|api| api.is_shared);
         gateway

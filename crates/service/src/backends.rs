@@ -123,14 +123,14 @@ impl Backends {
         };
         let mut skews = Vec::new();
         let mut compared = |backend| {
-            let skew = Arc::new(ClockSkew::of(backend));
+            let skew = Arc::new(ClockSkew::new(backend));
             skews.push(Arc::clone(&skew));
             (skew, Arc::clone(clock))
         };
         let store = match &settings.store {
             StoreSettings::Embedded { path } => AnyStore::Embedded(embedded(path)?),
             StoreSettings::Memory => {
-                AnyStore::Memory(MemoryStore::keeping(Arc::clone(clock), IN_MEMORY))
+                AnyStore::Memory(MemoryStore::bounded(Arc::clone(clock), IN_MEMORY))
             }
             StoreSettings::DynamoDb(dynamodb) => {
                 let shared = aws::configuration(&dynamodb.aws, dynamodb.timeout).await;
@@ -164,7 +164,7 @@ impl Backends {
             }
             QueueSettings::Memory => {
                 let clock = Arc::clone(clock);
-                AnyQueue::Memory(MemoryQueue::keeping(clock, timing.window, IN_MEMORY))
+                AnyQueue::Memory(MemoryQueue::bounded(clock, timing.window, IN_MEMORY))
             }
         };
         Ok(Self {
@@ -219,7 +219,7 @@ impl Backends {
     }
 
     /// Inspects the claim store and the queue concurrently.
-    pub(crate) async fn look(&self) -> BackendFindings {
+    pub(crate) async fn inspect(&self) -> BackendFindings {
         // These futures are large and run only about once a minute, so they are boxed.
         let (store, queue) = tokio::join!(
             Box::pin(self.store.inspect()),
@@ -254,9 +254,9 @@ impl Backends {
     }
 
     /// Lets the embedded database, if there is one, release unused disk space.
-    pub(crate) fn tidy(&self) {
+    pub(crate) fn request_maintenance(&self) {
         if let Some(embedded) = self.consumed().as_ref().or(self.store.database()) {
-            embedded.tidy();
+            embedded.request_maintenance();
         }
     }
 
@@ -266,7 +266,7 @@ impl Backends {
     }
 
     /// Updates the metrics of the embedded database and its queues.
-    pub(crate) fn tell_state(&self, telemetry: &Telemetry) {
+    pub(crate) fn report_state(&self, telemetry: &Telemetry) {
         if let Some((bytes, failures)) = self.embedded().map(|embedded| embedded.storage_figures())
         {
             telemetry.storage(bytes, failures);
@@ -354,16 +354,16 @@ impl ClaimStore for AnyStore {
         chosen!(self, store => store.settle(settlement))
     }
 
-    async fn release(&self, key: &str, token: ClaimToken, how: Release) -> Result<(), StoreError> {
-        chosen!(self, store => store.release(key, token, how))
+    async fn release(&self, key: &str, token: ClaimToken, mode: Release) -> Result<(), StoreError> {
+        chosen!(self, store => store.release(key, token, mode))
     }
 
-    async fn forget(&self, key: &str, asked: &ReopenRequest) -> Result<bool, StoreError> {
-        chosen!(self, store => store.forget(key, asked))
+    async fn forget(&self, key: &str, request: &ReopenRequest) -> Result<bool, StoreError> {
+        chosen!(self, store => store.forget(key, request))
     }
 
-    async fn look(&self, key: &str) -> Result<Option<Claim>, StoreError> {
-        chosen!(self, store => store.look(key))
+    async fn get_claim(&self, key: &str) -> Result<Option<Claim>, StoreError> {
+        chosen!(self, store => store.get_claim(key))
     }
 
     fn search(&self, event: &EventKey) -> Result<Option<Vec<String>>, StoreError> {
@@ -422,7 +422,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_queue_that_its_store_cannot_hold_is_refused_and_not_kept_in_memory() {
+    async fn a_queue_that_its_store_cannot_hold_is_rejected_and_not_kept_in_memory() {
         let settings = BackendSettings {
             store: StoreSettings::Memory,
             queue: QueueSettings::Store,

@@ -59,7 +59,7 @@ pub(super) async fn watch(
     polls.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         polls.tick().await;
-        let local = worker.get().map(ParkingHandle::of);
+        let local = worker.get().map(ParkingHandle::from_worker);
         let has_limit = gateway
             .tenants
             .load()

@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use hookgate_config::watch::SETTLED;
+use hookgate_config::watch::SETTLE_TIME;
 use hookgate_process::clock::SharedClock;
 use hookgate_settings::Settings;
 use hookgate_settings::secret::Environment;
@@ -69,7 +69,7 @@ impl CertificateState {
                 clippy::disallowed_methods,
                 reason = "this is a blocking thread, and no event marks the end of a write"
             )]
-            std::thread::sleep(SETTLED);
+            std::thread::sleep(SETTLE_TIME);
             found = self.replacement(files, from, now);
         }
         match &found {
@@ -105,7 +105,7 @@ impl Certificates {
         let listeners = settings
             .certificates
             .iter()
-            .map(|own| own.listener)
+            .map(|configured| configured.listener)
             .chain(settings.acme.as_ref().map(|_| TlsListener::Ingress));
         let now = clock.wall_ms() / 1000;
         let state = |current: ServerCertificate| CertificateState {
@@ -131,7 +131,7 @@ impl Certificates {
     }
 
     /// Returns a listener's TLS state, or `None` if it does not use TLS.
-    pub fn of(&self, listener: TlsListener) -> Option<ListenerTls> {
+    pub fn for_listener(&self, listener: TlsListener) -> Option<ListenerTls> {
         self.listeners.get(&listener).cloned()
     }
 
@@ -140,7 +140,7 @@ impl Certificates {
         Some(AcmeRenewer {
             settings: settings.acme.clone()?,
             proxy: settings.fetch.proxy.clone(),
-            listener: self.of(TlsListener::Ingress)?,
+            listener: self.for_listener(TlsListener::Ingress)?,
             clock: Arc::clone(&self.clock),
             telemetry: Arc::clone(&self.telemetry),
         })
@@ -160,7 +160,9 @@ impl Certificates {
 
     /// Reads all certificates again. Blocks.
     pub fn refresh(&self, settings: &Settings, from: &impl Environment) {
-        self.update(settings, |state, own, now| state.refresh(own, from, now));
+        self.update(settings, |state, configured, now| {
+            state.refresh(configured, from, now);
+        });
     }
 
     fn update(
@@ -173,13 +175,13 @@ impl Certificates {
         let mut by_name = self.by_name.lock().unwrap_or_else(PoisonError::into_inner);
         for (listener, tls) in &self.listeners {
             let mut usable = Vec::new();
-            for own in settings
+            for configured in settings
                 .certificates
                 .iter()
-                .filter(|own| own.listener == *listener)
+                .filter(|configured| configured.listener == *listener)
             {
-                let state = by_name.entry(own.name.clone()).or_default();
-                refresh(state, own, now);
+                let state = by_name.entry(configured.name.clone()).or_default();
+                refresh(state, configured, now);
                 usable.extend(state.current.clone());
             }
             // A file may have changed since a reload validated it.
@@ -189,7 +191,10 @@ impl Certificates {
             }
         }
         for (name, _) in by_name.extract_if(.., |name, _| {
-            settings.certificates.iter().all(|own| own.name != *name)
+            settings
+                .certificates
+                .iter()
+                .all(|configured| configured.name != *name)
         }) {
             metrics.remove(&name);
         }

@@ -25,7 +25,7 @@ pub(super) struct ReloadPolicy<'a> {
 impl ProblemPolicy for ReloadPolicy<'_> {
     type Refusal = String;
 
-    fn judge(&mut self, stage: StartStage, found: Problems) -> Result<(), String> {
+    fn validate(&mut self, stage: StartStage, found: Problems) -> Result<(), String> {
         match stage {
             StartStage::Configuration
             | StartStage::Tls
@@ -40,7 +40,7 @@ impl ProblemPolicy for ReloadPolicy<'_> {
             }
             // Only new warnings about the file are logged. `check` prints all of them.
             StartStage::Configuration => {
-                let identity = |problem: &Problem| (problem.path.clone(), problem.what.clone());
+                let identity = |problem: &Problem| (problem.path.clone(), problem.message.clone());
                 let known: HashSet<_> = self.problems_before.iter().map(identity).collect();
                 let new = found
                     .iter()
@@ -61,7 +61,7 @@ impl ProblemPolicy for ReloadPolicy<'_> {
                 self.warnings.extend(found);
                 Ok(())
             }
-            // Do not fail here, because `judge_sources` and `judge_destinations` determine which errors are new.
+            // Do not fail here, because `validate_sources` and `validate_destinations` determine which errors are new.
             StartStage::Sources | StartStage::Destinations => {
                 self.warnings.extend(found);
                 Ok(())
@@ -77,17 +77,17 @@ impl ProblemPolicy for ReloadPolicy<'_> {
         error.to_string()
     }
 
-    fn judge_plugins(&mut self, plugins: &Registry) -> Result<(), String> {
-        none_of(&new_refusals(plugins, self.before))
+    fn validate_plugins(&mut self, plugins: &Registry) -> Result<(), String> {
+        fail_if_any(&new_rejections(plugins, self.before))
     }
 
-    fn judge_sources(&mut self, tenants: &Tenants) -> Result<(), String> {
-        judge_sources(tenants, self.sources_before, self.object.as_deref())
+    fn validate_sources(&mut self, tenants: &Tenants) -> Result<(), String> {
+        validate_sources(tenants, self.sources_before, self.object.as_deref())
     }
 
-    fn judge_destinations(&mut self, plan: &WorkerPlan, found: Problems) -> Result<(), String> {
+    fn validate_destinations(&mut self, plan: &WorkerPlan, found: Problems) -> Result<(), String> {
         if plan.newly_unavailable(self.worker).is_empty() {
-            self.judge(StartStage::Destinations, found)
+            self.validate(StartStage::Destinations, found)
         } else {
             Err(found.to_string())
         }
@@ -95,7 +95,7 @@ impl ProblemPolicy for ReloadPolicy<'_> {
 }
 
 /// Rejects a change that breaks a source. Also rejects an S3 object that has lost all its sources and may be truncated.
-pub(super) fn judge_sources(
+pub(super) fn validate_sources(
     now: &Tenants,
     before: &Tenants,
     object: Option<&[u8]>,
@@ -104,11 +104,11 @@ pub(super) fn judge_sources(
     if loses_all && object.is_some_and(|text| !s3_cache::is_marked(text)) {
         return Err(truncated("sources"));
     }
-    none_of(&newly_broken(now, before))
+    fail_if_any(&newly_broken(now, before))
 }
 
 /// Rejects a configuration that has lost all its routes and may be incomplete. The worker would park every event.
-pub(super) fn judge_routes(
+pub(super) fn validate_routes(
     now: &LoadedConfig,
     before: &LoadedConfig,
     object: Option<&[u8]>,
@@ -133,7 +133,7 @@ fn truncated(missing: &str) -> String {
 }
 
 /// Returns an error that lists all `reasons`, or `Ok` if there are none.
-fn none_of(reasons: &[String]) -> Result<(), String> {
+fn fail_if_any(reasons: &[String]) -> Result<(), String> {
     if reasons.is_empty() {
         return Ok(());
     }
@@ -141,13 +141,13 @@ fn none_of(reasons: &[String]) -> Result<(), String> {
 }
 
 /// Describes each rejected plugin file, unless the same file with the same content was already rejected before.
-fn new_refusals(now: &Registry, before: &Registry) -> Vec<String> {
+fn new_rejections(now: &Registry, before: &Registry) -> Vec<String> {
     let was = |file: &&RejectedPlugin| {
         let same = |old: &RejectedPlugin| old.path == file.path && old.digest == file.digest;
         // An entry that is not a regular file only causes a warning, because it cannot be a partly written plugin.
-        !file.is_no_file() && !before.refused.iter().any(same)
+        !file.is_not_regular_file() && !before.rejected.iter().any(same)
     };
-    now.refused
+    now.rejected
         .iter()
         .filter(was)
         .map(ToString::to_string)

@@ -27,10 +27,10 @@ use super::start::{self, ProblemPolicy, StartInputs, StartStage};
 use super::{api, monitor, payloads, stores};
 
 /// The total time limit for inspecting the backends.
-const AT_MOST: Duration = Duration::from_secs(15);
+const TIMEOUT: Duration = Duration::from_secs(15);
 
 /// The time limit for fetching the metrics of a running gateway.
-const GATEWAY_AT_MOST: Duration = Duration::from_secs(1);
+const GATEWAY_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Selects how much a [`check`] examines.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -52,7 +52,7 @@ struct CheckPolicy {
 impl ProblemPolicy for CheckPolicy {
     type Refusal = Problems;
 
-    fn judge(&mut self, stage: StartStage, mut found: Problems) -> Result<(), Problems> {
+    fn validate(&mut self, stage: StartStage, mut found: Problems) -> Result<(), Problems> {
         if stage == StartStage::Configuration {
             self.lacks_plugins = found.has_errors_in(&["plugins"]);
         }
@@ -81,7 +81,7 @@ impl ProblemPolicy for CheckPolicy {
         all
     }
 
-    fn judge_plugins(&mut self, plugins: &Registry) -> Result<(), Problems> {
+    fn validate_plugins(&mut self, plugins: &Registry) -> Result<(), Problems> {
         self.lacks_plugins &= plugins.names().all(|name| plugins.file(name).is_none());
         Ok(())
     }
@@ -89,7 +89,7 @@ impl ProblemPolicy for CheckPolicy {
 
 /// Adds problems to `all`. A secret that was not read because of `--offline` is only a note.
 fn add_found(all: &mut Problems, mut found: Problems) {
-    let is_unasked = |problem: &Problem| problem.what.ends_with(OFFLINE);
+    let is_unasked = |problem: &Problem| problem.message.ends_with(OFFLINE);
     for unasked in found.iter().filter(|problem| is_unasked(problem)) {
         let note = Problem {
             severity: Severity::Note,
@@ -118,7 +118,7 @@ pub fn check(file: &Path, reach: CheckScope) -> Problems {
 pub fn check_role(file: &Path, reach: CheckScope, role: Role) -> Problems {
     let clock: SharedClock = Arc::new(SystemClock);
     let telemetry: SharedTelemetry = Arc::new(Telemetry::default());
-    let given = StartInputs {
+    let inputs = StartInputs {
         role,
         has_worker: false,
         clock: &clock,
@@ -126,14 +126,14 @@ pub fn check_role(file: &Path, reach: CheckScope, role: Role) -> Problems {
         running: None,
     };
     let mut collect = CheckPolicy {
-        problems: Problems::of(file),
+        problems: Problems::for_file(file),
         lacks_plugins: false,
     };
     let mut fetched = AwsEnvironment::text_of(file);
     if reach == CheckScope::Offline {
         fetched.go_offline();
     }
-    let parts = match start::assemble(file, &given, &mut fetched, &mut collect) {
+    let parts = match start::assemble(file, &inputs, &mut fetched, &mut collect) {
         Ok(parts) => parts,
         Err(problems) => return problems,
     };
@@ -143,7 +143,7 @@ pub fn check_role(file: &Path, reach: CheckScope, role: Role) -> Problems {
     let mut found = problems.none();
     found.add_all(loaded.settings.ignored_proxies());
     found.add_all(Vec::from_iter(
-        hookgate_trace::problem().map(|what| Problem::warning(KeyPath::new(&[]), what)),
+        hookgate_trace::problem().map(|message| Problem::warning(KeyPath::new(&[]), message)),
     ));
     found.add_all(stores::unshared(&loaded.settings));
     found.add_all(payloads::unprotected_sources(
@@ -223,8 +223,8 @@ fn unstable_ids(loaded: &LoadedConfig, fetched: &AwsEnvironment) -> Problems {
     };
     let (token, _) = loaded.admin_token(fetched);
     let metrics = runtime.block_on(async {
-        let asked = client::get_as(token.as_ref(), loaded.settings.admin_listen, "/metrics");
-        timeout(GATEWAY_AT_MOST, asked).await.ok()?.ok()
+        let request = client::get_as(token.as_ref(), loaded.settings.admin_listen, "/metrics");
+        timeout(GATEWAY_TIMEOUT, request).await.ok()?.ok()
     });
     let Some((_, metrics)) = metrics else {
         return problems;
@@ -237,11 +237,11 @@ fn unstable_ids(loaded: &LoadedConfig, fetched: &AwsEnvironment) -> Problems {
             .and_then(|count| count.trim().parse().ok())
             .unwrap_or(0_u64);
         if count > 0 {
-            let what = format!(
+            let message = format!(
                 "{count} events had a body that arrived with a different id minutes earlier: the provider's retries \
                  may carry new ids, so each retry would be queued as a separate event"
             );
-            problems.add(Problem::warning(source.path(), what).hint(
+            problems.add(Problem::warning(source.path(), message).hint(
                 "in `options`, choose an id that stays the same across retries, or omit the id and set \
                  `no_event_id = \"hash\"` to identify events by their content",
             ));
@@ -287,16 +287,16 @@ fn backends(loaded: &LoadedConfig, fetched: &AwsEnvironment) -> (Problems, Optio
             return (problems, None);
         }
     };
-    let look = runtime.block_on(async {
+    let backend_findings = runtime.block_on(async {
         let opened = Backends::open_remote(settings, fetched).await;
         let opened = opened.map_err(|error| error.to_string())?;
-        let look = timeout(AT_MOST, opened.look()).await;
-        look.map_err(|_| "the backends did not respond in time".to_owned())
+        let backend_findings = timeout(TIMEOUT, opened.inspect()).await;
+        backend_findings.map_err(|_| "the backends did not respond in time".to_owned())
     });
-    match look {
-        Ok(look) => (
-            monitor::problems(loaded, &look, |_| true),
-            look.queue.map(|facts| facts.retention),
+    match backend_findings {
+        Ok(backend_findings) => (
+            monitor::problems(loaded, &backend_findings, |_| true),
+            backend_findings.queue.map(|facts| facts.retention),
         ),
         Err(error) => {
             problems.add(Problem::error(KeyPath::new(&["store"]), error));

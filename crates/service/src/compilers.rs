@@ -15,20 +15,20 @@ pub(super) fn compile<T: Send>(work: impl FnOnce() -> T + Send) -> T {
 fn compilers() -> Option<rayon::ThreadPool> {
     let cores = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
     let built = rayon::ThreadPoolBuilder::new()
-        .num_threads(of_cores(cores))
+        .num_threads(threads_for_cores(cores))
         .thread_name(|n| format!("compile-{n}"))
         // On Linux, `nice` affects only the calling thread.
         .start_handler(|_| {
-            let _ = rustix::process::nice(GIVES_WAY);
+            let _ = rustix::process::nice(NICENESS);
         })
         .build();
     built.ok()
 }
 
 /// The niceness of compiler threads. At this value, a thread gets about a tenth of a contended core.
-const GIVES_WAY: i32 = 10;
+const NICENESS: i32 = 10;
 
-fn of_cores(cores: usize) -> usize {
+fn threads_for_cores(cores: usize) -> usize {
     cores.saturating_sub(1).max(1)
 }
 
@@ -37,17 +37,20 @@ mod tests {
     use super::*;
 
     #[test]
-    fn compiling_leaves_a_core_to_deliveries_and_gives_way_on_the_others() {
-        assert_eq!([1, 2, 3, 8].map(of_cores), [1, 1, 2, 7]);
-        let own = rustix::process::getpriority_process(None).unwrap();
+    fn compiling_leaves_a_core_to_deliveries_and_yields_on_the_others() {
+        assert_eq!([1, 2, 3, 8].map(threads_for_cores), [1, 1, 2, 7]);
+        let initial_priority = rustix::process::getpriority_process(None).unwrap();
         let compilers = compilers().unwrap();
         let (threads, niceness) = compilers.install(|| {
             let niceness = rustix::process::getpriority_process(None).unwrap();
             (rayon::current_num_threads(), niceness)
         });
         let cores = std::thread::available_parallelism().unwrap().get();
-        assert_eq!(threads, of_cores(cores));
-        assert_eq!(niceness, (own + GIVES_WAY).min(19));
-        assert_eq!(rustix::process::getpriority_process(None).unwrap(), own);
+        assert_eq!(threads, threads_for_cores(cores));
+        assert_eq!(niceness, (initial_priority + NICENESS).min(19));
+        assert_eq!(
+            rustix::process::getpriority_process(None).unwrap(),
+            initial_priority
+        );
     }
 }

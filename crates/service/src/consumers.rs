@@ -54,7 +54,7 @@ impl ConsumerListenerConfig {
 
     /// Replaces the access keys of the running listener. If `[queue.listen]` was removed from the configuration, the
     /// listener keeps its old keys until the next restart.
-    pub(super) fn hand_keys_to(&self, running: &ArcSwap<AccessKeys>) {
+    pub(super) fn publish_keys(&self, running: &ArcSwap<AccessKeys>) {
         if self.address.is_some() {
             running.store(self.keys.load_full());
         }

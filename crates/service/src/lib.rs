@@ -60,7 +60,7 @@ use worker::WorkerHost;
 
 /// How long shutdown waits for files that are still being read or compiled, so that a hung disk cannot prevent the
 /// exit.
-const ENDING: Duration = Duration::from_secs(5);
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The configuration and plugins that are currently in use. A reload replaces them together.
 struct ActiveConfig {
@@ -83,11 +83,11 @@ pub enum ServiceError {
     Failed(String),
     /// A second signal interrupted the drain before the deliveries in flight had finished.
     #[error("ended by a second signal")]
-    Hurried,
+    ForcedShutdown,
 }
 
 impl ServiceError {
-    fn because(error: &dyn Display) -> Self {
+    fn from_error(error: &dyn Display) -> Self {
         Self::Failed(error.to_string())
     }
 }
@@ -129,7 +129,7 @@ pub struct Service {
     gateway: Arc<Gateway<Backends>>,
     readiness: Arc<Readiness>,
     /// The findings from inspecting the backends at startup.
-    look: BackendFindings,
+    backend_findings: BackendFindings,
     reload: Arc<Reloader>,
     access: AdminAccess,
     consumers: ConsumerListenerConfig,
@@ -146,7 +146,7 @@ struct ServePolicy;
 impl ProblemPolicy for ServePolicy {
     type Refusal = ServiceError;
 
-    fn judge(&mut self, stage: StartStage, found: Problems) -> Result<(), ServiceError> {
+    fn validate(&mut self, stage: StartStage, found: Problems) -> Result<(), ServiceError> {
         let refuses = match stage {
             StartStage::Configuration
             | StartStage::Tls
@@ -169,7 +169,7 @@ impl ProblemPolicy for ServePolicy {
     }
 
     fn no_sandbox(&mut self, error: &SandboxError) -> ServiceError {
-        ServiceError::because(error)
+        ServiceError::from_error(error)
     }
 }
 
@@ -189,38 +189,38 @@ fn log(problems: &Problems) {
 /// errors or breaks sources, the gateway starts with its last good copy instead.
 fn first_parts(
     file: &Path,
-    given: &StartInputs<'_>,
+    inputs: &StartInputs<'_>,
     fetched: &mut AwsEnvironment,
 ) -> Result<(GatewayParts, Option<String>), ServiceError> {
-    let new = start::assemble(file, given, fetched, &mut ServePolicy);
+    let new = start::assemble(file, inputs, fetched, &mut ServePolicy);
     let text = fetched.text().map(<[u8]>::to_vec);
     let objection = |before: &Tenants| match &new {
-        Ok(new) => change::judge_sources(&new.tenants, before, text.as_deref()).err(),
-        Err(refusal) => Some(refusal.to_string()),
+        Ok(new) => change::validate_sources(&new.tenants, before, text.as_deref()).err(),
+        Err(error) => Some(error.to_string()),
     };
-    let is_sound = new
+    let is_valid = new
         .as_ref()
         .is_ok_and(|new| new.tenants.unavailable() == 0 && new.tenants.sources().next().is_some());
-    if !is_sound
-        && let Some(copy) = LastGoodCopy::of(file)
+    if !is_valid
+        && let Some(copy) = LastGoodCopy::for_file(file)
         && let Some(kept) = copy.read().filter(|kept| Some(kept) != text.as_ref())
     {
-        fetched.hold(kept);
-        if let Ok(old) = start::assemble(file, given, fetched, &mut ServePolicy)
-            && let Some(why) = objection(&old.tenants)
+        fetched.set_text(kept);
+        if let Ok(old) = start::assemble(file, inputs, fetched, &mut ServePolicy)
+            && let Some(reason) = objection(&old.tenants)
         {
             let copy = copy.path.display();
             tracing::error!(
                 target: target::SERVE,
-                "starting with the last good copy of the configuration, {copy}\n{why}"
+                "starting with the last good copy of the configuration, {copy}\n{reason}"
             );
-            return Ok((old, text.and(Some(why))));
+            return Ok((old, text.and(Some(reason))));
         }
         if let (Ok(_), Some(text)) = (&new, text) {
             // Assemble the new configuration again, because trying the copy may have fetched newer secrets.
-            fetched.hold(text);
+            fetched.set_text(text);
             return Ok((
-                start::assemble(file, given, fetched, &mut ServePolicy)?,
+                start::assemble(file, inputs, fetched, &mut ServePolicy)?,
                 None,
             ));
         }
@@ -235,22 +235,22 @@ async fn open_backends(
     clock: &SharedClock,
 ) -> Result<(Backends, BackendFindings), ServiceError> {
     let settings = &loaded.settings;
-    if let Some(pair) = StorePair::of(settings, fetched) {
+    if let Some(pair) = StorePair::from_settings(settings, fetched) {
         pair.expect_queue()
             .await
-            .map_err(|error| ServiceError::because(&error))?;
+            .map_err(|error| ServiceError::from_error(&error))?;
     }
     let opened = Backends::open(&settings.backend, fetched, clock, &settings.timing).await;
-    let opened = opened.map_err(|error| ServiceError::because(&error))?;
-    let look = opened.look().await;
+    let opened = opened.map_err(|error| ServiceError::from_error(&error))?;
+    let backend_findings = opened.inspect().await;
     // Only a permanent error aborts the start. A temporary error, such as an outage, becomes a warning.
-    let mut problems = monitor::problems(loaded, &look, |found| !found.passes);
+    let mut problems = monitor::problems(loaded, &backend_findings, |found| !found.is_transient);
     problems.add_all(stores::damaged_record(settings));
     if problems.has_errors() {
         return Err(ServiceError::Configuration(problems));
     }
     log(&problems);
-    Ok((opened, look))
+    Ok((opened, backend_findings))
 }
 
 /// Opens the worker, if this process has one, and checks that the parking store belongs to the queue. `shared` is the
@@ -274,7 +274,7 @@ fn open_worker(
         Some(parts) => worker.apply(parts).map_err(ServiceError::Failed)?,
         None => runtime
             .block_on(worker.stores.start_without_worker(shared))
-            .map_err(|error| ServiceError::because(&error))?,
+            .map_err(|error| ServiceError::from_error(&error))?,
     }
     Ok(Arc::new(worker))
 }
@@ -314,7 +314,7 @@ impl Service {
         process_limits::shield();
         let clock: SharedClock = Arc::new(SystemClock);
         let telemetry: SharedTelemetry = Arc::new(Telemetry::default());
-        let given = StartInputs {
+        let inputs = StartInputs {
             role,
             has_worker: false,
             clock: &clock,
@@ -322,8 +322,9 @@ impl Service {
             running: None,
         };
         let mut fetched = AwsEnvironment::text_of(file);
-        let (parts, refused) = first_parts(file, &given, &mut fetched)?;
-        expect_finished(&parts.loaded.settings).map_err(|error| ServiceError::because(&error))?;
+        let (parts, refused) = first_parts(file, &inputs, &mut fetched)?;
+        expect_finished(&parts.loaded.settings)
+            .map_err(|error| ServiceError::from_error(&error))?;
         let parking = backlog_limit::remote_store(&parts.loaded, &mut fetched);
         fetched.secrets.keep(parts.loaded.settings.secrets());
         let tenants = parts.tenants;
@@ -334,17 +335,16 @@ impl Service {
             hosts: settings.admin_hosts.clone(),
             token: parts.admin_token,
         };
-        let runtime = tokio::runtime::Builder::new_multi_thread()
-            .enable_all()
-            .build();
-        let runtime = runtime.map_err(|error| ServiceError::because(&error))?;
-        let (backends, look) = runtime.block_on(open_backends(&parts.loaded, &fetched, &clock))?;
+        let runtime = Runtime::new();
+        let runtime = runtime.map_err(|error| ServiceError::from_error(&error))?;
+        let (backends, backend_findings) =
+            runtime.block_on(open_backends(&parts.loaded, &fetched, &clock))?;
         let timing = settings.timing.clone();
         let builder = GatewayBuilder::new(Arc::new(backends), clock, telemetry, timing);
         let proxy = settings.secrets_at.proxy.clone();
         let remote_parking = parking
             .map(|parking| runtime.block_on(Box::pin(ParkingHandle::open(&parking?, proxy))));
-        let pair = StorePair::of(settings, &fetched);
+        let pair = StorePair::from_settings(settings, &fetched);
         let shared = remote_parking.clone().unwrap_or_default();
         let worker = open_worker(parts.worker, &builder, pair, shared, &runtime)?;
         let gateway = Arc::new(build_gateway(builder, &parts.loaded));
@@ -363,7 +363,7 @@ impl Service {
             &runtime,
         )?;
         let readiness = Arc::new(Readiness::default());
-        readiness.refuse(refused);
+        readiness.set_reload_error(refused);
         if let Some(api) = &api {
             api.report(&gateway, &readiness);
         }
@@ -384,7 +384,7 @@ impl Service {
             certificates,
             gateway,
             readiness,
-            look,
+            backend_findings,
             reload,
             access,
             consumers: parts.consumers,
@@ -394,14 +394,14 @@ impl Service {
         })
     }
 
-    /// Serves until SIGTERM or SIGINT, then drains. Calls `tell` with the addresses once all listeners are open.
-    pub fn serve(mut self, tell: impl FnOnce(&Addresses)) -> Result<(), ServiceError> {
+    /// Serves until SIGTERM or SIGINT, then drains. Calls `on_listening` with the addresses once all listeners are open.
+    pub fn serve(mut self, on_listening: impl FnOnce(&Addresses)) -> Result<(), ServiceError> {
         let _traces = hookgate_trace::start("hookgate");
         let access = std::mem::take(&mut self.access);
         let consumers = std::mem::take(&mut self.consumers);
-        let served = self.serve_all(access, consumers, tell);
+        let served = self.serve_all(access, consumers, on_listening);
         let served = self.runtime.block_on(served);
-        self.runtime.shutdown_timeout(ENDING);
+        self.runtime.shutdown_timeout(SHUTDOWN_TIMEOUT);
         served
     }
 }

@@ -35,33 +35,33 @@ const SKEW_WARNED: Duration = Duration::from_secs(2);
 /// `refuses` returns true for it, and otherwise becomes a warning.
 pub(super) fn problems(
     loaded: &LoadedConfig,
-    look: &BackendFindings,
+    backend_findings: &BackendFindings,
     refuses: impl Fn(&Finding) -> bool,
 ) -> Problems {
     let mut problems = loaded.problems.none();
-    for (section, found) in &look.findings {
+    for (section, found) in &backend_findings.findings {
         let path = KeyPath::new(&[section]);
-        let problem = match found.gravity {
-            FindingSeverity::Error if refuses(found) => Problem::error(path, found.what.clone()),
+        let problem = match found.severity {
+            FindingSeverity::Error if refuses(found) => Problem::error(path, found.message.clone()),
             FindingSeverity::Error | FindingSeverity::Warning => {
-                Problem::warning(path, found.what.clone())
+                Problem::warning(path, found.message.clone())
             }
             FindingSeverity::Note => continue,
         };
         problems.add(problem.hint(found.hint.clone()));
     }
-    if let Some(facts) = &look.queue {
+    if let Some(facts) = &backend_findings.queue {
         problems.extend(loaded.outlives(facts.retention).0);
-        let takes = facts.max_message;
+        let queue_limit = facts.max_message;
         let wanted = loaded.settings.max_message;
-        if takes < wanted {
-            let what = format!(
-                "this limit is {wanted} bytes, but the queue accepts messages of at most {takes} bytes: \
+        if queue_limit < wanted {
+            let message = format!(
+                "this limit is {wanted} bytes, but the queue accepts messages of at most {queue_limit} bytes: \
                  larger deliveries are rejected with 413"
             );
             let path = KeyPath::new(&["queue", "max_message"]);
             problems
-                .add(Problem::warning(path, what).hint(
+                .add(Problem::warning(path, message).hint(
                     "raise the queue's MaximumMessageSize (SQS allows 1 MiB), or lower `queue.max_message`",
                 ));
         }
@@ -77,7 +77,7 @@ pub(super) struct Monitor {
     /// Whether any inspection since startup has found both backends usable.
     was_usable: AtomicBool,
     /// The errors of the last inspection.
-    out_of_reach: Mutex<Vec<String>>,
+    unreachable: Mutex<Vec<String>>,
 }
 
 impl Monitor {
@@ -100,13 +100,13 @@ impl Monitor {
             gateway,
             readiness,
             was_usable: AtomicBool::new(false),
-            out_of_reach: Mutex::default(),
+            unreachable: Mutex::default(),
         }
     }
 
     /// Updates the queue limits and readiness from an inspection. Returns `false` if a backend was unusable.
-    pub(super) fn take(&self, look: &BackendFindings) -> bool {
-        if let Some(facts) = &look.queue {
+    pub(super) fn take(&self, backend_findings: &BackendFindings) -> bool {
+        if let Some(facts) = &backend_findings.queue {
             let wanted = self.live.load().loaded.settings.max_message;
             let limits = QueueLimits {
                 max_message: wanted.min(facts.max_message),
@@ -114,25 +114,25 @@ impl Monitor {
                 claims_live: retention::follows(facts.retention),
             };
             self.gateway.messages.queue_limits.store(Arc::new(limits));
-            let (problems, lacks) = self.live.load().loaded.outlives(facts.retention);
-            self.gateway.telemetry.claim_ttl_missing(lacks);
+            let (problems, shortfall) = self.live.load().loaded.outlives(facts.retention);
+            self.gateway.telemetry.claim_ttl_missing(shortfall);
             for problem in problems.iter() {
                 tracing::error!(target: target::MONITOR, "{problem}");
             }
         }
-        let out_of_reach: Vec<_> = look
+        let unreachable: Vec<_> = backend_findings
             .findings
             .iter()
             .filter(|(_, found)| found.is_error())
-            .map(|(section, found)| format!("{section}: {}", found.what))
+            .map(|(section, found)| format!("{section}: {}", found.message))
             .collect();
-        let is_usable = out_of_reach.is_empty();
+        let is_usable = unreachable.is_empty();
         self.was_usable.fetch_or(is_usable, Ordering::SeqCst);
         *self
-            .out_of_reach
+            .unreachable
             .lock()
-            .unwrap_or_else(PoisonError::into_inner) = out_of_reach;
-        self.tell_readiness();
+            .unwrap_or_else(PoisonError::into_inner) = unreachable;
+        self.report_readiness();
         is_usable
     }
 
@@ -141,7 +141,7 @@ impl Monitor {
     /// A later backend failure does not affect readiness. It affects every gateway equally, and a source may be
     /// configured to forward events without a claim. If a source spills, the gateway is also ready when it starts during
     /// an outage, because that source's provider may not retry.
-    fn tell_readiness(&self) {
+    fn report_readiness(&self) {
         let skewed = self.skewed();
         self.gateway
             .authenticator
@@ -154,38 +154,39 @@ impl Monitor {
                 .sources()
                 .any(|source| source.policy.spills)
         };
-        let is_grave = !skewed.is_empty() || !(self.was_usable.load(Ordering::SeqCst) || spills());
-        let out_of_reach = self.out_of_reach.lock();
-        let mut all = out_of_reach.unwrap_or_else(PoisonError::into_inner).clone();
+        let is_severe = !skewed.is_empty() || !(self.was_usable.load(Ordering::SeqCst) || spills());
+        let unreachable = self.unreachable.lock();
+        let mut all = unreachable.unwrap_or_else(PoisonError::into_inner).clone();
         all.extend(skewed);
-        self.readiness.trouble(HealthProblems { all, is_grave });
+        self.readiness
+            .set_problems(HealthProblems { all, is_severe });
     }
 
     /// Describes each backend whose clock skew is too large to accept deliveries. Logs a warning for smaller skews from
     /// `SKEW_WARNED` up.
     fn skewed(&self) -> Vec<String> {
-        let mut troubles = Vec::new();
+        let mut problems = Vec::new();
         for skew in &self.gateway.backend.skews {
             let backend = skew.backend();
-            let apart = skew.apart();
+            let difference = skew.magnitude();
             self.gateway
                 .telemetry
                 .clock_skew(backend, skew.ahead_seconds());
             let text = format!(
                 "the clocks of this machine and of {backend} are {:.1} s apart",
-                apart.as_secs_f64()
+                difference.as_secs_f64()
             );
-            if apart >= self.gateway.timing.skew {
+            if difference >= self.gateway.timing.skew {
                 tracing::error!(
                     target: target::MONITOR,
                     "{text}: the gateway is not ready until the clocks agree"
                 );
-                troubles.push(text);
-            } else if apart >= SKEW_WARNED {
+                problems.push(text);
+            } else if difference >= SKEW_WARNED {
                 tracing::warn!(target: target::MONITOR, "{text}");
             }
         }
-        troubles
+        problems
     }
 
     /// Runs the monitoring loop. Never returns.
@@ -196,7 +197,7 @@ impl Monitor {
         for ticks in [&mut polls, &mut checks] {
             ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         }
-        let mut told = BTreeSet::new();
+        let mut reported = BTreeSet::new();
         let mut is_usable = self.was_usable.load(Ordering::SeqCst);
         let mut since = Duration::ZERO;
         checks.tick().await;
@@ -204,18 +205,18 @@ impl Monitor {
             tokio::select! {
                 _ = polls.tick() => {
                     self.poll_depths().await;
-                    self.gateway.backend.tell_state(&self.gateway.telemetry);
-                    self.gateway.backend.tidy();
+                    self.gateway.backend.report_state(&self.gateway.telemetry);
+                    self.gateway.backend.request_maintenance();
                 }
                 _ = checks.tick() => {
                     since += RECHECK;
                     if is_usable && since < CHECK {
-                        self.tell_readiness();
+                        self.report_readiness();
                         continue;
                     }
                     since = Duration::ZERO;
-                    let look = self.gateway.backend.look().await;
-                    Self::tell(&look, &mut told);
+                    let look = self.gateway.backend.inspect().await;
+                    Self::report_problems(&look, &mut reported);
                     is_usable = self.take(&look);
                 }
             }
@@ -241,21 +242,21 @@ impl Monitor {
     }
 
     /// Logs the findings that are new since the last inspection.
-    fn tell(look: &BackendFindings, told: &mut BTreeSet<String>) {
-        let found = look
+    fn report_problems(backend_findings: &BackendFindings, reported: &mut BTreeSet<String>) {
+        let found = backend_findings
             .findings
             .iter()
-            .filter(|(_, found)| found.gravity != FindingSeverity::Note);
+            .filter(|(_, found)| found.severity != FindingSeverity::Note);
         let now: BTreeSet<_> = found
             .map(|(section, found)| format!("{section}: {found}"))
             .collect();
-        for text in now.difference(told) {
+        for text in now.difference(reported) {
             tracing::warn!(target: target::MONITOR, "{text}");
         }
-        if now.is_empty() && !told.is_empty() {
+        if now.is_empty() && !reported.is_empty() {
             tracing::info!(target: target::MONITOR, "the backends can be used again");
         }
-        *told = now;
+        *reported = now;
     }
 }
 

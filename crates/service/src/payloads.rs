@@ -68,7 +68,7 @@ fn clean_up(gateway: &Gateway<Backends>, directory: &Directory) -> std::io::Resu
 
 /// Warns of each source that loses events during an outage.
 pub(super) fn unprotected_sources(settings: &Settings, tenants: &Tenants) -> Vec<Problem> {
-    let what =
+    let message =
         "the provider never retries and the source has no spill, so each 429 or 503 loses an event";
     let hint = match settings.payloads {
         Some(_) => "set `overload = \"spill\"`",
@@ -84,7 +84,7 @@ pub(super) fn unprotected_sources(settings: &Settings, tenants: &Tenants) -> Vec
                 .plugin
                 .manifest()
                 .never_retries();
-        is_unprotected.then(|| Problem::warning(written.path(), what).hint(hint))
+        is_unprotected.then(|| Problem::warning(written.path(), message).hint(hint))
     });
     warnings.collect()
 }
@@ -92,11 +92,11 @@ pub(super) fn unprotected_sources(settings: &Settings, tenants: &Tenants) -> Vec
 /// Warns if the store's directory is on a temporary file system.
 pub(super) fn temporary_directory(settings: &Settings) -> Option<Problem> {
     let mount = settings.payloads.as_ref()?.temporary_mount()?;
-    let what = format!(
+    let message = format!(
         "the directory is on {mount}, so the spill does not outlive its container or a reboot"
     );
     Some(
-        Problem::warning(KeyPath::new(&["payloads", "directory"]), what)
+        Problem::warning(KeyPath::new(&["payloads", "directory"]), message)
             .hint("mount a persistent volume there, or use `url` with S3"),
     )
 }
@@ -133,7 +133,7 @@ pub(super) fn inspect(settings: &Settings, reported: Option<Retention>) -> Vec<P
     {
         Ok(warnings) => warnings
             .into_iter()
-            .map(|what| Problem::warning(at(), what))
+            .map(|message| Problem::warning(at(), message))
             .collect(),
         Err(error) => vec![Problem::error(at(), error)],
     }

@@ -58,7 +58,7 @@ pub(super) async fn watch(
         let local = worker
             .get()
             .filter(|worker| worker.has_subscribers())
-            .map(ParkingHandle::of);
+            .map(ParkingHandle::from_worker);
         let Some(store) = local.as_ref().or(remote) else {
             continue;
         };
@@ -110,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn rejections_beside_genuine_deliveries_are_no_incident() {
+    fn rejections_alongside_genuine_deliveries_are_not_an_incident() {
         let mut counts = SourceCounts::default();
         let results = [(1, 100), (1, 104), (1, 105), (2, 200)]
             .map(|(genuine, rejected)| counts.observe(genuine, rejected));

@@ -58,7 +58,7 @@ pub(super) struct Reloader {
     worker: Arc<WorkerHost>,
     certificates: Arc<Certificates>,
     api: Option<Arc<ApiService>>,
-    tried: Mutex<LastAttempt>,
+    last_attempt: Mutex<LastAttempt>,
 }
 
 /// The state of the last reload attempt, whether it succeeded or not.
@@ -74,7 +74,7 @@ struct LastAttempt {
 }
 
 impl LastAttempt {
-    fn look(&self, file: &Path) -> WatchedFiles {
+    fn scan_files(&self, file: &Path) -> WatchedFiles {
         files::snapshot(file, &self.settings, &self.files)
             .with_object(file, self.remote.fetched.text())
     }
@@ -101,10 +101,10 @@ impl Reloader {
             settings: live.load().loaded.settings.clone(),
             remote: AwsRefresher::new(fetched, file),
         };
-        tried.applied = tried.look(file);
+        tried.applied = tried.scan_files(file);
         // If the gateway started with the last good copy, record no files. The first poll then retries the S3 object
         // even if it has not changed.
-        if readiness.refused().is_none() {
+        if readiness.reload_error().is_none() {
             tried.files = tried.applied.clone();
         }
         let reload = Self {
@@ -118,14 +118,16 @@ impl Reloader {
             worker,
             certificates,
             api,
-            tried: Mutex::new(tried),
+            last_attempt: Mutex::new(tried),
         };
-        reload.tried().remote.tell(&reload);
+        reload.last_attempt().remote.report_problems(&reload);
         Arc::new(reload)
     }
 
-    fn tried(&self) -> MutexGuard<'_, LastAttempt> {
-        self.tried.lock().unwrap_or_else(PoisonError::into_inner)
+    fn last_attempt(&self) -> MutexGuard<'_, LastAttempt> {
+        self.last_attempt
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Validates and compiles everything, and then applies the result. Returns the number of sources. After an
@@ -134,7 +136,7 @@ impl Reloader {
         let old = self.live.load_full();
         let tenants = self.gateway.tenants.load().of_file();
         let telemetry = &self.gateway.telemetry;
-        let given = StartInputs {
+        let inputs = StartInputs {
             role: old.loaded.settings.role,
             has_worker: self.worker.slot.get().is_some(),
             clock: &self.gateway.clock,
@@ -149,9 +151,9 @@ impl Reloader {
             object: fetched.text().map(<[u8]>::to_vec),
             warnings: old.loaded.problems.none(),
         };
-        let parts = start::assemble_from(loaded, &given, fetched, &mut change)?;
+        let parts = start::assemble_from(loaded, &inputs, fetched, &mut change)?;
         self.certificates.check_added(&parts.certificates)?;
-        change::judge_routes(&parts.loaded, &old.loaded, change.object.as_deref())?;
+        change::validate_routes(&parts.loaded, &old.loaded, change.object.as_deref())?;
         if let Some(retention) = self.gateway.messages.queue_limits.load().retention {
             let (short, _) = parts.loaded.outlives(retention);
             if short.has_errors() {
@@ -159,7 +161,7 @@ impl Reloader {
             }
         }
         if let Some((api, control)) = self.api.as_ref().zip(parts.control.as_ref()) {
-            api.judge(control)?;
+            api.validate(control)?;
         }
         // This is the last step that can fail. It precedes the sources, so that a new source's events find their routes.
         if let Some(worker) = parts.worker {
@@ -188,7 +190,7 @@ impl Reloader {
         }
         let count = parts.tenants.sources().count();
         self.serve(&parts.tenants);
-        parts.consumers.hand_keys_to(&self.access_keys);
+        parts.consumers.publish_keys(&self.access_keys);
         self.live.store(Arc::new(ActiveConfig {
             loaded: parts.loaded,
             registry: parts.registry,
@@ -218,8 +220,8 @@ impl Reload for Reloader {
 
     fn intervals(&self) -> ReloadIntervals {
         let settings = &self.live.load().loaded.settings;
-        let lacks_secrets = self.readiness.refresh_troubles().is_grave;
-        let retry_save = self.tried().remote.is_unsaved().then_some(SAVING);
+        let lacks_secrets = self.readiness.refresh_problems().is_severe;
+        let retry_save = self.last_attempt().remote.is_unsaved().then_some(SAVING);
         ReloadIntervals {
             poll: settings.watch,
             refresh: lacks_secrets
@@ -230,24 +232,24 @@ impl Reload for Reloader {
     }
 
     fn changes(&self) -> Option<WatchedFiles> {
-        let mut tried = self.tried();
+        let mut tried = self.last_attempt();
         tried.remote.fetched.fetch_text(&self.file);
-        Some(tried.look(&self.file)).filter(|now| *now != tried.files)
+        Some(tried.scan_files(&self.file)).filter(|now| *now != tried.files)
     }
 
     fn on_hangup(&self) {
         tracing::info!(target: target::RELOAD, "SIGHUP: reading the configuration and the plugins");
-        self.tried().remote.fetched.fetch_text(&self.file);
+        self.last_attempt().remote.fetched.fetch_text(&self.file);
     }
 
     /// Fetches the secrets from AWS again. This includes the secrets of a rejected change, which may have failed only
     /// because a secret was missing.
     fn refresh(&self) {
-        let tried = &mut *self.tried();
+        let tried = &mut *self.last_attempt();
         let settings = &self.live.load_full().loaded.settings;
         let all = settings.secrets().chain(tried.settings.secrets());
         tried.remote.fetched.fetch_secrets(settings, all);
-        if tried.remote.rotate(self) && self.readiness.refused().is_some() {
+        if tried.remote.rotate(self) && self.readiness.reload_error().is_some() {
             tried.files = WatchedFiles::default();
         }
     }
@@ -259,12 +261,12 @@ impl Reload for Reloader {
                 target: target::RELOAD,
                 sources, "the configuration and the plugins were reloaded"
             ),
-            Err(why) => tracing::error!(
+            Err(reason) => tracing::error!(
                 target: target::RELOAD,
-                "the files as they are now are refused; what was before holds\n{why}"
+                "the files as they are now are refused; what was before holds\n{reason}"
             ),
         }
-        self.readiness.refuse(outcome.err());
+        self.readiness.set_reload_error(outcome.err());
         // Update the metric last, so that a client that sees the new count also finds the reason at `/readyz`.
         if let Some(worker) = self.worker.slot.get() {
             worker.count_reload(is_taken);
@@ -273,10 +275,10 @@ impl Reload for Reloader {
     }
 
     fn reload(&self) -> Result<usize, String> {
-        let tried = &mut *self.tried();
+        let tried = &mut *self.last_attempt();
         // Record the files' state before loading them, so that the next poll detects a change made during the reload.
         // The configuration names the other files, so it is recorded first, and they are recorded after it is parsed.
-        let of_config = files::configuration(&self.file, &tried.files);
+        let config_files = files::configuration(&self.file, &tried.files);
         let read = hookgate_settings::read(&self.file, &tried.remote.fetched);
         let is_valid = read
             .as_ref()
@@ -285,7 +287,7 @@ impl Reload for Reloader {
         if is_valid && let Ok(loaded) = &read {
             tried.settings = loaded.settings.clone();
         }
-        tried.files = files::with_referenced(of_config, &tried.settings, &tried.files)
+        tried.files = files::with_referenced(config_files, &tried.settings, &tried.files)
             .with_object(&self.file, tried.remote.fetched.text());
         let remote = &mut tried.remote;
         let outcome = match read {
@@ -311,11 +313,11 @@ impl Reload for Reloader {
 
     /// Refreshes the certificates, retries writing the last good copy, and reports any AWS problems.
     fn after_step(&self) {
-        let remote = &mut self.tried().remote;
+        let remote = &mut self.last_attempt().remote;
         let settings = &self.live.load_full().loaded.settings;
         self.certificates.refresh(settings, &remote.fetched);
         remote.save_again(&self.file);
-        remote.tell(self);
+        remote.report_problems(self);
     }
 }
 

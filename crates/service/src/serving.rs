@@ -47,7 +47,7 @@ impl Service {
         &self,
         access: AdminAccess,
         consumers: ConsumerListenerConfig,
-        tell: impl FnOnce(&Addresses),
+        on_listening: impl FnOnce(&Addresses),
     ) -> Result<(), ServiceError> {
         let settings = self.settings_without_sources();
         let (ingress, admin_key) = match settings.role {
@@ -59,58 +59,62 @@ impl Service {
             ),
             Role::Worker => (Ok(None), "worker.admin_listen"),
         };
-        let ingress = ingress.map_err(|error| ServiceError::because(&error))?;
+        let ingress = ingress.map_err(|error| ServiceError::from_error(&error))?;
         let admin = hookgate_listeners::listen(settings.admin_listen, admin_key).await;
-        let admin = admin.map_err(|error| ServiceError::because(&error))?;
+        let admin = admin.map_err(|error| ServiceError::from_error(&error))?;
         let clock = &self.gateway.clock;
         let telemetry = &self.gateway.telemetry;
         let consumed = self.gateway.backend.consumed();
         let consumers = consumers
             .open(
-                self.certificates.of(TlsListener::Queue),
+                self.certificates.for_listener(TlsListener::Queue),
                 consumed,
                 self.gateway.messages.payloads.clone(),
                 clock,
                 telemetry,
             )
             .await;
-        let consumers = consumers.map_err(|error| ServiceError::because(&error))?;
+        let consumers = consumers.map_err(|error| ServiceError::from_error(&error))?;
         let api = self.listen_for_api(&settings, ingress.as_ref()).await?;
-        let hangup = signal(SignalKind::hangup()).map_err(|error| ServiceError::because(&error))?;
-        let signals = StopSignals::new().map_err(|error| ServiceError::because(&error))?;
+        let hangup =
+            signal(SignalKind::hangup()).map_err(|error| ServiceError::from_error(&error))?;
+        let signals = StopSignals::new().map_err(|error| ServiceError::from_error(&error))?;
         if let Some(store) = self.gateway.messages.payloads.clone() {
             tokio::spawn(self.gateway.log.history.clone().copy_large_bodies(store));
         }
         self.worker.start(
             admin
                 .local_addr()
-                .map_err(|error| ServiceError::because(&error))?,
+                .map_err(|error| ServiceError::from_error(&error))?,
         );
         let _renewal = self
             .certificates
             .renewer(&settings)
             .map(|renewer| AbortOnDropHandle::new(tokio::spawn(renewer.start())));
-        tell(&Addresses {
-            ingress: ingress.as_ref().map(at).unwrap_or_default(),
-            admin: at(&admin),
+        on_listening(&Addresses {
+            ingress: ingress.as_ref().map(local_address).unwrap_or_default(),
+            admin: local_address(&admin),
             is_tls: ingress.is_some() && settings.is_tls,
             queue: consumers.as_ref().map(consumers::BoundListener::url),
-            api: api
-                .as_ref()
-                .map(|api| url(api, self.certificates.of(TlsListener::Api).is_some())),
+            api: api.as_ref().map(|api| {
+                url(
+                    api,
+                    self.certificates.for_listener(TlsListener::Api).is_some(),
+                )
+            }),
         });
         let pending = Arc::clone(&self.reload.pending);
         let reload = tokio::spawn(watcher::watch(Arc::clone(&self.reload), pending, hangup));
         let mut limits = settings.http.clone();
         limits.max_connections = process_limits::raise_file_limit(limits.max_connections);
-        let of_queue = limits.clone();
-        let consumers = consumers.map(|opened| opened.serve(of_queue, Arc::clone(telemetry)));
+        let queue_limits = limits.clone();
+        let consumers = consumers.map(|opened| opened.serve(queue_limits, Arc::clone(telemetry)));
         let served = self
             .serve_on((ingress, admin, api), limits, access, signals)
             .await;
         reload.abort();
         // After a second signal, exit without waiting for consumers.
-        let waits = !matches!(served, Err(ServiceError::Hurried));
+        let waits = !matches!(served, Err(ServiceError::ForcedShutdown));
         if let Some(consumers) = consumers.filter(|_| waits) {
             consumers.stop().await;
         }
@@ -123,12 +127,16 @@ impl Service {
         settings: &Settings,
         ingress: Option<&TcpListener>,
     ) -> Result<Option<TcpListener>, ServiceError> {
-        let (Some(api), Some(of_api), Some(ingress)) = (&self.api, &settings.api, ingress) else {
+        let (Some(api), Some(api_settings), Some(ingress)) = (&self.api, &settings.api, ingress)
+        else {
             return Ok(None);
         };
-        let listener = hookgate_listeners::listen(of_api.listen, "api.listen").await;
-        let listener = listener.map_err(|error| ServiceError::because(&error))?;
-        api.listens_at(url(ingress, settings.is_tls), url(&listener, of_api.is_tls));
+        let listener = hookgate_listeners::listen(api_settings.listen, "api.listen").await;
+        let listener = listener.map_err(|error| ServiceError::from_error(&error))?;
+        api.listens_at(
+            url(ingress, settings.is_tls),
+            url(&listener, api_settings.is_tls),
+        );
         Ok(Some(listener))
     }
 
@@ -148,7 +156,7 @@ impl Service {
         let telemetry = Arc::clone(&self.gateway.telemetry);
         Some(tokio::spawn(hookgate_listeners::serve(
             listener,
-            self.certificates.of(TlsListener::Api),
+            self.certificates.for_listener(TlsListener::Api),
             handler,
             limits,
             telemetry,
@@ -167,11 +175,11 @@ impl Service {
             () = monitor.watch() => Ok(()),
             () = backlog_limit::watch(&self.gateway, &self.worker.slot, &self.remote_parking) => Ok(()),
             () = rejecting::watch(&self.gateway, &self.worker.slot, self.remote_parking.iter().flatten().next()) => Ok(()),
-            foreign = self.worker.stores.watch(&self.readiness) => Err(ServiceError::because(&foreign)),
-            () = self.gateway.telemetry.sum_up() => Ok(()),
+            foreign = self.worker.stores.watch(&self.readiness) => Err(ServiceError::from_error(&foreign)),
+            () = self.gateway.telemetry.summarize() => Ok(()),
             Some(()) = OptionFuture::from(self.api.as_ref().map(|api| api.watch(&self.gateway, &self.readiness))) => Ok(()),
             // Exit, so that a supervisor restarts the process. Otherwise nothing would be delivered any more.
-            () = self.worker.ended() => Err(ServiceError::Failed("the worker stopped unexpectedly".into())),
+            () = self.worker.stopped() => Err(ServiceError::Failed("the worker stopped unexpectedly".into())),
         }
     }
 
@@ -190,7 +198,7 @@ impl Service {
             Arc::clone(&self.gateway),
             Arc::clone(&readiness),
         );
-        monitor.take(&self.look);
+        monitor.take(&self.backend_findings);
         let payload_tasks = payloads::start(&self.gateway, &settings).await;
         let telemetry = || Arc::clone(&self.gateway.telemetry);
         let (stop_ingress, ingress_stopped) = watch::channel(());
@@ -199,10 +207,10 @@ impl Service {
         let follower = self.api.as_ref().map(|api| api.follower.clone());
         let deliveries = ingress.map(|ingress| {
             let handler = Ingress::new(Arc::clone(&self.gateway), limits.clone())
-                .behind(settings.proxies.clone());
+                .with_trusted_proxies(settings.proxies.clone());
             tokio::spawn(hookgate_listeners::serve(
                 ingress,
-                self.certificates.of(TlsListener::Ingress),
+                self.certificates.for_listener(TlsListener::Ingress),
                 Arc::new(handler.with_follower(follower)),
                 limits.clone(),
                 telemetry(),
@@ -224,7 +232,7 @@ impl Service {
             telemetry(),
             closed(admin_stopped),
         ));
-        let ended = self.run_until_stopped(&monitor, &mut signals).await;
+        let result = self.run_until_stopped(&monitor, &mut signals).await;
         tracing::info!(
             target: target::SERVE,
             delay = ?settings.drain_delay,
@@ -249,18 +257,18 @@ impl Service {
             () = signals.next() => {
                 // Leak the gateway, because closing its database on a hung disk would prevent the exit.
                 std::mem::forget(Arc::clone(&self.gateway));
-                return Err(ServiceError::Hurried);
+                return Err(ServiceError::ForcedShutdown);
             }
         };
         drop(stop_admin);
         let _ = operators.await;
         tracing::info!(target: target::SERVE, settled = drained, "stopped");
-        ended
+        result
     }
 }
 
 /// Returns the local address of a listener as text.
-fn at(listener: &TcpListener) -> String {
+fn local_address(listener: &TcpListener) -> String {
     listener
         .local_addr()
         .map_or_else(|_| "?".into(), |address| address.to_string())

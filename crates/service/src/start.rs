@@ -57,7 +57,7 @@ pub(super) trait ProblemPolicy {
     type Refusal;
 
     /// Handles the problems that a stage found. Returning an error aborts the remaining stages.
-    fn judge(&mut self, stage: StartStage, found: Problems) -> Result<(), Self::Refusal>;
+    fn validate(&mut self, stage: StartStage, found: Problems) -> Result<(), Self::Refusal>;
 
     /// Returns the error for a configuration file that cannot be read or parsed.
     fn unreadable(&mut self, found: Problems) -> Self::Refusal;
@@ -66,22 +66,22 @@ pub(super) trait ProblemPolicy {
     fn no_sandbox(&mut self, error: &SandboxError) -> Self::Refusal;
 
     /// Examines the loaded plugins. Returning an error aborts the remaining stages.
-    fn judge_plugins(&mut self, _plugins: &Registry) -> Result<(), Self::Refusal> {
+    fn validate_plugins(&mut self, _plugins: &Registry) -> Result<(), Self::Refusal> {
         Ok(())
     }
 
     /// Examines the finished sources. Returning an error rejects the configuration.
-    fn judge_sources(&mut self, _tenants: &Tenants) -> Result<(), Self::Refusal> {
+    fn validate_sources(&mut self, _tenants: &Tenants) -> Result<(), Self::Refusal> {
         Ok(())
     }
 
     /// Examines the worker's destinations and their problems. Returning an error rejects the configuration.
-    fn judge_destinations(
+    fn validate_destinations(
         &mut self,
         _plan: &WorkerPlan,
         found: Problems,
     ) -> Result<(), Self::Refusal> {
-        self.judge(StartStage::Destinations, found)
+        self.validate(StartStage::Destinations, found)
     }
 }
 
@@ -128,34 +128,34 @@ pub(super) struct GatewayParts {
 /// Runs the startup stages. A configuration in S3 must already be in `fetched`. This function fetches the secrets.
 pub(super) fn assemble<P: ProblemPolicy>(
     file: &Path,
-    given: &StartInputs<'_>,
+    inputs: &StartInputs<'_>,
     fetched: &mut AwsEnvironment,
     policy: &mut P,
 ) -> Result<GatewayParts, P::Refusal> {
     let loaded =
         hookgate_settings::read(file, fetched).map_err(|found| policy.unreadable(found))?;
-    assemble_from(loaded.for_role(given.role), given, fetched, policy)
+    assemble_from(loaded.for_role(inputs.role), inputs, fetched, policy)
 }
 
 /// Like [`assemble`], for a configuration that has already been read and reduced to the role.
 pub(super) fn assemble_from<P: ProblemPolicy>(
     mut loaded: LoadedConfig,
-    given: &StartInputs<'_>,
+    inputs: &StartInputs<'_>,
     fetched: &mut AwsEnvironment,
     policy: &mut P,
 ) -> Result<GatewayParts, P::Refusal> {
-    policy.judge(StartStage::Configuration, loaded.problems.clone())?;
+    policy.validate(StartStage::Configuration, loaded.problems.clone())?;
     // A reload fetches secrets from the region that the gateway started with, because the same names may have different
     // values in another region.
-    let in_force = given.running.map_or(&loaded, |(_, live, _)| &live.loaded);
+    let in_force = inputs.running.map_or(&loaded, |(_, live, _)| &live.loaded);
     fetched.fetch_secrets(&in_force.settings, loaded.settings.secrets());
-    let (certificates, found) = loaded.certificates(fetched, given.clock.wall_ms() / 1000);
-    policy.judge(StartStage::Tls, found)?;
+    let (certificates, found) = loaded.certificates(fetched, inputs.clock.wall_ms() / 1000);
+    policy.validate(StartStage::Tls, found)?;
     let (admin_token, found) = loaded.admin_token(fetched);
-    policy.judge(StartStage::AdminToken, found)?;
+    policy.validate(StartStage::AdminToken, found)?;
     let (consumers, found) = ConsumerListenerConfig::read(&loaded, fetched);
-    policy.judge(StartStage::Consumers, found)?;
-    let (sandbox, fixed) = if let Some((sandbox, live, _)) = given.running {
+    policy.validate(StartStage::Consumers, found)?;
+    let (sandbox, fixed) = if let Some((sandbox, live, _)) = inputs.running {
         let fixed = loaded.settings.keep_fixed(&live.loaded.settings);
         (Arc::clone(sandbox), fixed)
     } else {
@@ -163,40 +163,40 @@ pub(super) fn assemble_from<P: ProblemPolicy>(
         let sandbox = sandbox.map_err(|error| policy.no_sandbox(&error))?;
         (Arc::new(sandbox), Vec::new())
     };
-    given.telemetry.show_idle(loaded.settings.idle_metrics);
+    inputs.telemetry.show_idle(loaded.settings.idle_metrics);
     let (control, found) = loaded.control(fetched);
-    policy.judge(StartStage::Api, found)?;
-    let (registry, found) = match given.running {
+    policy.validate(StartStage::Api, found)?;
+    let (registry, found) = match inputs.running {
         Some((_, live, _)) => loaded.plugins_after(&sandbox, &live.registry),
         None => loaded.plugins(&sandbox),
     };
-    policy.judge(StartStage::Plugins, found)?;
-    policy.judge_plugins(&registry)?;
-    let kept = given.running.and_then(|(_, live, _)| live.keys.clone());
+    policy.validate(StartStage::Plugins, found)?;
+    policy.validate_plugins(&registry)?;
+    let kept = inputs.running.and_then(|(_, live, _)| live.keys.clone());
     let (keys, found) = match kept {
         Some(keys) => (Some(keys), loaded.problems.none()),
-        None => loaded.keys(given.clock, given.telemetry),
+        None => loaded.keys(inputs.clock, inputs.telemetry),
     };
-    policy.judge(StartStage::Keys, found)?;
-    let previous = given
+    policy.validate(StartStage::Keys, found)?;
+    let previous = inputs
         .running
         .map(|(_, live, tenants)| PreviousSources::new(&live.loaded.settings.sources, tenants));
     let context = SourceContext {
         keys: keys.as_ref(),
-        telemetry: given.telemetry,
+        telemetry: inputs.telemetry,
     };
     let (tenants, found) =
         loaded.tenants_after(&previous.unwrap_or_default(), &registry, fetched, &context);
-    policy.judge(StartStage::Sources, found)?;
-    policy.judge_sources(&tenants)?;
+    policy.validate(StartStage::Sources, found)?;
+    policy.validate_sources(&tenants)?;
     let mut worker = None;
-    if given.has_worker
-        || (given.role != Role::Gateway && loaded.settings.worker.sections.delivers())
+    if inputs.has_worker
+        || (inputs.role != Role::Gateway && loaded.settings.worker.sections.delivers())
     {
         let (parts, found) = loaded.worker(fetched);
         match &parts {
-            Some(parts) => policy.judge_destinations(&parts.plan, found)?,
-            None => policy.judge(StartStage::Worker, found)?,
+            Some(parts) => policy.validate_destinations(&parts.plan, found)?,
+            None => policy.validate(StartStage::Worker, found)?,
         }
         worker = parts;
     }

@@ -53,11 +53,11 @@ pub(super) fn damaged_record(settings: &Settings) -> Vec<Problem> {
         .embedded_queue()
         .filter(|queue| QueueIdentity::is_damaged(queue));
     Vec::from_iter(queue.map(|queue| {
-        let what = format!(
+        let message = format!(
             "the file IDENTITY in {} is damaged or unreadable, so the queue records the stores that it finds",
             queue.display()
         );
-        Problem::warning(KeyPath::new(&["queue"]), what)
+        Problem::warning(KeyPath::new(&["queue"]), message)
     }))
 }
 
@@ -72,8 +72,8 @@ pub(super) fn prepare_directories(settings: &Settings) -> Vec<Problem> {
 pub(super) fn problems(settings: &Settings, environment: &impl Environment) -> Vec<Problem> {
     let mut problems = directories::problems(settings);
     problems.extend(damaged_record(settings));
-    let findings = StorePair::of(settings, environment).map(|pair| pair.findings());
-    let warning = |what| Problem::warning(KeyPath::new(&["parking"]), what);
+    let findings = StorePair::from_settings(settings, environment).map(|pair| pair.findings());
+    let warning = |message| Problem::warning(KeyPath::new(&["parking"]), message);
     problems.extend(findings.into_iter().flatten().map(warning));
     problems
 }

@@ -64,12 +64,12 @@ impl BodyCollector {
 
     /// Returns the pause before the next pass.
     fn timed_pass(&mut self) -> Duration {
-        let began = Instant::now();
+        let started_at = Instant::now();
         if let Err(error) = self.pass() {
             tracing::warn!(target: target::MONITOR, %error, "unused objects cannot be removed from the payload store");
             return MAX_INTERVAL;
         }
-        (began.elapsed() * PAUSE_FACTOR).clamp(INTERVAL, MAX_INTERVAL)
+        (started_at.elapsed() * PAUSE_FACTOR).clamp(INTERVAL, MAX_INTERVAL)
     }
 
     /// Follows the path of a reference, from the upload through the queue to the history, so that none is missed as it moves.

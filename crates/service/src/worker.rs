@@ -41,7 +41,7 @@ pub(super) struct WorkerHost {
     admin: OnceLock<SocketAddr>,
     stop: CancellationToken,
     /// Cancelled when the worker's task has ended.
-    ended: CancellationToken,
+    stopped: CancellationToken,
 }
 
 impl WorkerHost {
@@ -63,7 +63,7 @@ impl WorkerHost {
             runtime,
             admin: OnceLock::new(),
             stop: CancellationToken::new(),
-            ended: CancellationToken::new(),
+            stopped: CancellationToken::new(),
         }
     }
 
@@ -95,7 +95,9 @@ impl WorkerHost {
             Some(self.history.clone()),
         ));
         let worker = opened.map_err(|error| error.to_string())?;
-        let attached = self.stores.attach(&parking, ParkingHandle::of(&worker));
+        let attached = self
+            .stores
+            .attach(&parking, ParkingHandle::from_worker(&worker));
         self.runtime
             .block_on(attached)
             .map_err(|error| error.to_string())?;
@@ -163,9 +165,9 @@ impl WorkerHost {
         let slot = Arc::clone(&self.slot);
         let remote = self.remote.get().cloned();
         let embedded = self.embedded.clone();
-        let ended = self.ended.clone().drop_guard();
+        let stop_guard = self.stopped.clone().drop_guard();
         self.runtime.spawn(async move {
-            let _ended = ended;
+            let _ended = stop_guard;
             let Some(worker) = slot.get() else {
                 return;
             };
@@ -186,15 +188,15 @@ impl WorkerHost {
     }
 
     /// Completes if the worker's task ends, which before [`Self::stop`] means that it has panicked.
-    pub async fn ended(&self) {
-        self.ended.cancelled().await;
+    pub async fn stopped(&self) {
+        self.stopped.cancelled().await;
     }
 
     /// Stops receiving events, and waits until those in flight are finished or released.
     pub async fn stop(&self) {
         self.stop.cancel();
         if self.slot.get().is_some() {
-            self.ended().await;
+            self.stopped().await;
         }
         self.stores.stop().await;
     }

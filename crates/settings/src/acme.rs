@@ -24,8 +24,8 @@ impl Acme {
         directory: &Path,
         problems: &mut Problems,
     ) -> AcmeSettings {
-        let mut error = |key, what: &str, hint| {
-            problems.add_new(Problem::error(section().then(key), what).hint(hint));
+        let mut error = |key, message: &str, hint| {
+            problems.add_new(Problem::error(section().then(key), message).hint(hint));
         };
         let domains: BTreeSet<_> = self
             .domains
@@ -101,7 +101,7 @@ pub(super) fn problems(
     let mut problems = Vec::from_iter(
         acme.roots()
             .err()
-            .map(|what| Problem::error(section().then("certificate_authorities"), what)),
+            .map(|message| Problem::error(section().then("certificate_authorities"), message)),
     );
     if settings.listen.port() != 443 || settings.listen.ip().is_loopback() {
         problems.push(Problem::note(
@@ -119,14 +119,14 @@ pub(super) fn problems(
         );
         problems.push(problem.hint("for several gateways, terminate TLS at the load balancer, or set `server.tls_certificate`"));
     }
-    if let Some(what) = acme
+    if let Some(message) = acme
         .files()
         .load(environment)
         .ok()
         .and_then(|stored| stored.warning(now))
     {
         problems.push(
-            Problem::warning(section(), what)
+            Problem::warning(section(), message)
                 .hint("a running gateway renews it, or logs why it cannot"),
         );
     }

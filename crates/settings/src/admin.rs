@@ -13,12 +13,16 @@ impl LoadedConfig {
         let mut problems = self.problems.none();
         let path = KeyPath::new(&["admin", "token"]);
         let key = self.settings.admin_token.as_ref().and_then(|at| {
-            if let Some(oddity) = at.read(environment).ok().and_then(|value| value.oddity()) {
-                let what = format!("{at} looks wrong: {oddity}");
-                problems.add(Problem::warning(path.clone(), what));
+            if let Some(oddity) = at
+                .read(environment)
+                .ok()
+                .and_then(|value| value.lint_warning())
+            {
+                let message = format!("{at} looks wrong: {oddity}");
+                problems.add(Problem::warning(path.clone(), message));
             }
             let key = token(at, environment);
-            key.map_err(|what| problems.add(Problem::error(path.clone(), what)))
+            key.map_err(|message| problems.add(Problem::error(path.clone(), message)))
                 .ok()
         });
         self.document.locate(&mut problems);

@@ -125,7 +125,7 @@ impl std::fmt::Debug for FileTenants {
     }
 }
 
-fn at(key: &str) -> KeyPath {
+fn key_path(key: &str) -> KeyPath {
     KeyPath::new(&["api", key])
 }
 
@@ -134,15 +134,19 @@ impl Api {
     pub(super) fn validate(&self, problems: &mut Problems) -> Option<String> {
         if self.encryption_keys.0.is_empty() {
             let hint = "write encryption_keys = [\"file:encryption.key\"], and create that file with `openssl rand -hex 32`";
-            problems
-                .add_new(Problem::error(at("encryption_keys"), "this key is required").hint(hint));
+            problems.add_new(
+                Problem::error(key_path("encryption_keys"), "this key is required").hint(hint),
+            );
         }
         if self.path == Path::new("") {
-            problems.add_new(Problem::error(at("path"), "the path must not be empty"));
+            problems.add_new(Problem::error(
+                key_path("path"),
+                "the path must not be empty",
+            ));
         }
         if self.audit_retention.0.is_zero() {
             problems.add_new(Problem::error(
-                at("audit_retention"),
+                key_path("audit_retention"),
                 "the value must be greater than zero",
             ));
         }
@@ -150,7 +154,7 @@ impl Api {
         let parsed = url.parse::<http::Uri>().unwrap_or_default();
         if !matches!(parsed.scheme_str(), Some("http" | "https")) || url.contains(['?', '#']) {
             let problem = Problem::error(
-                at("ingress_url"),
+                key_path("ingress_url"),
                 "the value is not an http:// or https:// URL without a query",
             );
             problems.add_new(problem.hint("write it as \"https://hooks.example.com\""));
@@ -168,7 +172,7 @@ impl Api {
             || url.contains(['?', '#', '@'])
         {
             let problem = Problem::error(
-                at("console_url"),
+                key_path("console_url"),
                 "the value is not an http:// or https:// URL without a path",
             );
             problems.add_new(problem.hint(
@@ -176,7 +180,7 @@ impl Api {
             ));
         } else if parsed.scheme_str() == Some("http") && !is_local_host(&host) {
             let problem = Problem::warning(
-                at("console_url"),
+                key_path("console_url"),
                 "the portal's links, sessions and secrets are sent without encryption",
             );
             problems.add_new(problem.hint("use an https:// URL"));
@@ -194,7 +198,7 @@ pub fn read_token(
     let text = value.expose().strip_prefix("\u{feff}".as_bytes());
     let text = text.unwrap_or(value.expose()).trim_ascii();
     let token = AdminToken::new(text).map_err(|error| format!("{reference}: {error}"))?;
-    Ok((token, TokenDigest::of(text)))
+    Ok((token, TokenDigest::new(text)))
 }
 
 impl ApiSettings {
@@ -228,9 +232,9 @@ impl ApiSettings {
             let key = reference.read(environment).and_then(|value| {
                 EncryptionKey::new(value.expose()).map_err(|error| format!("{reference}: {error}"))
             });
-            keys.extend(
-                key.map_err(|what| problems.add(Problem::error(at("encryption_keys"), what))),
-            );
+            keys.extend(key.map_err(|message| {
+                problems.add(Problem::error(key_path("encryption_keys"), message));
+            }));
         }
         let token = self
             .admin_token
@@ -238,7 +242,9 @@ impl ApiSettings {
             .map(|reference| read_token(reference, environment).map(|(_, digest)| digest));
         let admin_token = token
             .transpose()
-            .map_err(|what: String| problems.add(Problem::error(at("admin_token"), what)))
+            .map_err(|message: String| {
+                problems.add(Problem::error(key_path("admin_token"), message));
+            })
             .ok()?;
         let file_tenants = self.file_tenants.tenants.iter();
         Some(ControlSettings {
@@ -246,7 +252,7 @@ impl ApiSettings {
             keys: Keyring::new(keys).filter(|_| !problems.has_errors())?,
             admin_token,
             file_tenants: file_tenants
-                .map(|(name, tenant)| (name.clone(), TenantDocument::of_file(tenant)))
+                .map(|(name, tenant)| (name.clone(), TenantDocument::from_file(tenant)))
                 .collect(),
             global_destinations: self.global_destinations.clone(),
             allows_destinations: self.allows_destinations,

@@ -36,38 +36,39 @@ impl Aws {
         (!every.is_zero()).then_some(every)
     }
 
-    /// Validates the section and returns the settings for an AWS client. `of_url` is the region in the queue's URL, if
+    /// Validates the section and returns the settings for an AWS client. `url_region` is the region in the queue's URL, if
     /// any.
     pub(super) fn settings(
         &self,
-        of_url: Option<&str>,
+        url_region: Option<&str>,
         directory: &Path,
         problems: &mut Problems,
     ) -> AwsSettings {
         let written = self.region.as_deref();
-        if let (Some(written), Some(of_url)) = (written, of_url)
-            && written != of_url
+        if let (Some(written), Some(url_region)) = (written, url_region)
+            && written != url_region
         {
-            let what =
-                format!("{written:?} is not the region of `queue.sqs.url`, which is {of_url:?}");
-            problems.add_new(Problem::error(KeyPath::new(&["aws", "region"]), what));
+            let message = format!(
+                "{written:?} is not the region of `queue.sqs.url`, which is {url_region:?}"
+            );
+            problems.add_new(Problem::error(KeyPath::new(&["aws", "region"]), message));
         }
         if let Some(endpoint) = &self.endpoint
             && !endpoint.starts_with("http://")
             && !endpoint.starts_with("https://")
         {
-            let what = format!("{endpoint:?} does not start with http:// or https://");
-            problems.add_new(Problem::error(KeyPath::new(&["aws", "endpoint"]), what));
+            let message = format!("{endpoint:?} does not start with http:// or https://");
+            problems.add_new(Problem::error(KeyPath::new(&["aws", "endpoint"]), message));
         }
-        self.unchecked(of_url, directory)
+        self.unchecked(url_region, directory)
     }
 
     /// Like `settings`, but without validation. This is for a client that may never be used, and that reports any error
     /// on first use.
-    pub(super) fn unchecked(&self, of_url: Option<&str>, directory: &Path) -> AwsSettings {
+    pub(super) fn unchecked(&self, url_region: Option<&str>, directory: &Path) -> AwsSettings {
         let proxy = self.proxy.as_deref();
         AwsSettings {
-            region: self.region.as_deref().or(of_url).map(str::to_owned),
+            region: self.region.as_deref().or(url_region).map(str::to_owned),
             endpoint: self.endpoint.clone(),
             proxy: proxy.and_then(|text| Proxy::from_setting(text, directory).ok()),
         }

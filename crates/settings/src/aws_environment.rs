@@ -30,7 +30,7 @@ pub struct AwsEnvironment {
     /// The secrets that were fetched.
     pub secrets: SecretCache,
     is_offline: bool,
-    patience: Option<Duration>,
+    timeout: Option<Duration>,
     to_s3: BlockingReader,
 }
 
@@ -42,20 +42,20 @@ impl AwsEnvironment {
         fetched
     }
 
-    /// Creates an environment, and fetches the secrets in `places` that are stored in AWS.
+    /// Creates an environment, and fetches the secrets in `references` that are stored in AWS.
     pub fn secrets_of<'a>(
         settings: &Settings,
-        places: impl IntoIterator<Item = &'a SecretRef>,
+        references: impl IntoIterator<Item = &'a SecretRef>,
     ) -> Self {
         let mut fetched = Self::default();
-        fetched.fetch_secrets(settings, places);
+        fetched.fetch_secrets(settings, references);
         fetched
     }
 
     /// Creates an environment with a custom timeout for each request to AWS.
-    pub fn within(patience: Duration) -> Self {
+    pub fn with_timeout(timeout: Duration) -> Self {
         Self {
-            patience: Some(patience),
+            timeout: Some(timeout),
             ..Self::default()
         }
     }
@@ -77,9 +77,9 @@ impl AwsEnvironment {
         };
         // The `[aws]` section is inside the object, so the region and endpoint can only come from the environment.
         let settings = AwsSettings::default();
-        let patience = self.patience;
+        let timeout = self.timeout;
         let read = async |round: &ReadSession<'_>| object.read(round).await;
-        if let Some(text) = self.to_s3.run(&settings, patience, read)?? {
+        if let Some(text) = self.to_s3.run(&settings, timeout, read)?? {
             self.text.value = Some(text);
         }
         Ok(())
@@ -91,25 +91,25 @@ impl AwsEnvironment {
     }
 
     /// Uses `text` instead of the S3 object's contents until the next fetch.
-    pub fn hold(&mut self, text: Vec<u8>) {
+    pub fn set_text(&mut self, text: Vec<u8>) {
         (self.object, self.text.value) = (None, Some(text));
     }
 
-    /// Fetches the secrets in `places` that are stored in AWS.
+    /// Fetches the secrets in `references` that are stored in AWS.
     pub fn fetch_secrets<'a>(
         &mut self,
         settings: &Settings,
-        places: impl IntoIterator<Item = &'a SecretRef>,
+        references: impl IntoIterator<Item = &'a SecretRef>,
     ) {
         if !self.is_offline {
             self.secrets
-                .fetch(&settings.secrets_at, self.patience, places);
+                .fetch(&settings.secrets_at, self.timeout, references);
         }
     }
 
     /// Returns a message, with the reason, for each item whose most recent fetch failed.
-    pub fn troubles(&self, file: &Path) -> impl Iterator<Item = String> {
-        let text = self.text.trouble(&file.display());
+    pub fn problems(&self, file: &Path) -> impl Iterator<Item = String> {
+        let text = self.text.describe_problem(&file.display());
         text.into_iter().chain(self.secrets.failures())
     }
 }

@@ -18,8 +18,8 @@ impl Settings {
         let configured = self
             .certificates
             .iter()
-            .find(|own| own.listener == listener)
-            .map(|own| own.files.clone());
+            .find(|certificate| certificate.listener == listener)
+            .map(|certificate| certificate.files.clone());
         let automatic = || {
             Some(
                 self.acme
@@ -50,15 +50,15 @@ impl LoadedConfig {
         for CertificateSettings {
             name,
             files,
-            at,
+            key_paths: at,
             listener,
         } in &self.settings.certificates
         {
             match files.load(environment) {
                 Ok(loaded) => {
-                    if let Some(what) = loaded.warning(now) {
+                    if let Some(message) = loaded.warning(now) {
                         problems.add(
-                            Problem::warning(at[0].clone(), what)
+                            Problem::warning(at[0].clone(), message)
                                 .hint("replace it; a running gateway needs no restart"),
                         );
                     }

@@ -50,18 +50,18 @@ impl LoadedConfig {
     }
 }
 
-fn at() -> KeyPath {
+fn key_path() -> KeyPath {
     KeyPath::new(&["fetch", "certificate_authorities"])
 }
 
 fn read(path: &Path) -> (RootCertStore, Vec<Problem>) {
     let mut roots = RootCertStore::empty();
     let refused = |reason: &dyn std::fmt::Display| {
-        let what = format!(
+        let message = format!(
             "cannot load certificate authorities from {}: {reason}",
             path.display()
         );
-        Problem::error(at(), what).hint("the file must contain certificates in PEM format")
+        Problem::error(key_path(), message).hint("the file must contain certificates in PEM format")
     };
     let certificates = CertificateDer::pem_file_iter(path).and_then(Iterator::collect);
     let certificates: Vec<_> = match certificates {
@@ -82,8 +82,8 @@ fn system() -> (RootCertStore, Vec<Problem>) {
     if !roots.is_empty() {
         return (roots, Vec::new());
     }
-    let what = "the system has no certificate authorities, so no key can be fetched";
-    let problem = Problem::warning(at(), what)
+    let message = "the system has no certificate authorities, so no key can be fetched";
+    let problem = Problem::warning(key_path(), message)
         .hint("install ca-certificates, or set this key to your own PEM file");
     (roots, vec![problem])
 }

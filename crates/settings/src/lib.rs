@@ -109,7 +109,7 @@ pub fn load(file: &Path, environment: &impl Environment) -> Result<LoadedConfig,
 /// paths in the text are then resolved against the working directory. To read a file that has such a name, write
 /// `./env:NAME`.
 pub fn read(file: &Path, environment: &impl Environment) -> Result<LoadedConfig, Problems> {
-    let mut problems = Problems::of(file);
+    let mut problems = Problems::for_file(file);
     let Some((document, config)) = Document::read::<Config>(file, environment, &mut problems)
     else {
         return Err(problems);
@@ -147,8 +147,8 @@ pub fn read(file: &Path, environment: &impl Environment) -> Result<LoadedConfig,
 /// Returns the base directory for relative paths in a configuration: the file's directory, or the working directory if
 /// the configuration is not a local file.
 pub fn directory_of(file: &Path) -> &Path {
-    let beside = file.parent().filter(|_| in_s3(file).is_none());
-    beside.unwrap_or(Path::new(""))
+    let parent = file.parent().filter(|_| in_s3(file).is_none());
+    parent.unwrap_or(Path::new(""))
 }
 
 /// Returns the directory of an embedded database: the configured path or else `data`, resolved against `directory`.

@@ -35,22 +35,25 @@ fn with_burst(rate: EventRate, burst: Option<u32>) -> Option<RateLimit> {
     })
 }
 
-/// Returns the limits that result if `own` overrides `defaults`. A `rate` also replaces the default `burst`.
-pub(super) fn effective(own: &LimitsTable, defaults: &LimitsTable) -> TenantLimits {
-    let burst = own.burst.or(defaults.burst.filter(|_| own.rate.is_none()));
-    let max_backlog = own
+/// Returns the limits that result if `overrides` overrides `defaults`. A `rate` also replaces the default `burst`.
+pub(super) fn effective(overrides: &LimitsTable, defaults: &LimitsTable) -> TenantLimits {
+    let burst = overrides
+        .burst
+        .or(defaults.burst.filter(|_| overrides.rate.is_none()));
+    let max_backlog = overrides
         .max_backlog
         .or(defaults.max_backlog)
         .unwrap_or(MAX_BACKLOG);
     TenantLimits {
-        rate: own
+        rate: overrides
             .rate
             .or(defaults.rate)
             .and_then(|rate| with_burst(rate, burst)),
-        max_body: own.max_body.or(defaults.max_body).map(|size| size.0),
+        max_body: overrides.max_body.or(defaults.max_body).map(|size| size.0),
         max_backlog: Some(max_backlog).filter(|max| *max > 0),
         max_spill: Some(
-            own.max_spill
+            overrides
+                .max_spill
                 .or(defaults.max_spill)
                 .map_or(MAX_SPILL, |size| size.0) as u64,
         ),
@@ -100,10 +103,10 @@ pub(super) fn validate<'a>(
             problems.add_new(problem.hint("raise `rate`, or lower `burst`"));
         }
         if max_body.is_some_and(|max| max > server_max_body) {
-            let what =
+            let message =
                 format!("`server.max_body` is lower ({server_max_body} bytes), and also applies");
             problems.add_new(
-                Problem::warning(at.then("max_body"), what).hint("raise `server.max_body`"),
+                Problem::warning(at.then("max_body"), message).hint("raise `server.max_body`"),
             );
         }
     }
@@ -127,8 +130,8 @@ mod tests {
             ("' 600 / Min '", 100, 600),
             ("'30/10m'", 20_000, 30),
         ] {
-            let own = limits(&format!("rate = {text}")).unwrap();
-            let rate = effective(&own, &LimitsTable::default()).rate.unwrap();
+            let overrides = limits(&format!("rate = {text}")).unwrap();
+            let rate = effective(&overrides, &LimitsTable::default()).rate.unwrap();
             assert_eq!(
                 (rate.interval, rate.burst.get()),
                 (Duration::from_millis(interval), burst),
@@ -146,16 +149,16 @@ mod tests {
     #[test]
     fn a_tenant_overrides_single_keys() {
         let defaults = limits("rate = 10\nburst = 50\nmax_body = '1KiB'").unwrap();
-        let of = |text| effective(&limits(text).unwrap(), &defaults);
-        let burst = |text| of(text).rate.map(|rate| rate.burst.get());
+        let effective_for = |text| effective(&limits(text).unwrap(), &defaults);
+        let burst = |text| effective_for(text).rate.map(|rate| rate.burst.get());
         assert_eq!(
             ["", "burst = 2", "rate = 1000", "rate = 0"].map(burst),
             [Some(50), Some(2), Some(1_000), None]
         );
         assert_eq!(
-            (of("").max_body, of("").max_backlog),
+            (effective_for("").max_body, effective_for("").max_backlog),
             (Some(1_024), Some(1_000_000))
         );
-        assert_eq!(of("max_backlog = 0").max_backlog, None);
+        assert_eq!(effective_for("max_backlog = 0").max_backlog, None);
     }
 }

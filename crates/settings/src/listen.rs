@@ -8,14 +8,14 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::time::Duration;
 
-use hookgate_backend::queue::consume::{LimitsFrom, MOST_HIDDEN, QueuePolicy};
+use hookgate_backend::queue::consume::{LimitsFrom, MAX_VISIBILITY_TIMEOUT, QueuePolicy};
 use hookgate_listeners::sqs::access_secret::AccessSecret;
 use hookgate_listeners::sqs::{AccessKeys, key_id};
 
 use super::problem::{KeyPath, Problem, Problems};
-use super::queue::{Listen, SQS_MOST};
+use super::queue::{Listen, SQS_MAX_RETENTION};
 use super::secret::{Environment, SecretRef};
-use super::units::shown;
+use super::units::format_duration;
 use super::{Config, LoadedConfig};
 
 /// The default of `queue.embedded.max_receives` if the file configures a worker.
@@ -32,7 +32,7 @@ pub struct ConsumerSettings {
     pub access_keys: BTreeMap<String, SecretRef>,
 }
 
-fn at(key: &str) -> KeyPath {
+fn key_path(key: &str) -> KeyPath {
     KeyPath::new(&["queue", "listen", key])
 }
 
@@ -44,24 +44,24 @@ pub(super) fn consumers(
 ) -> Option<ConsumerSettings> {
     let listen = config.queue.listen.as_ref()?;
     if !config.queue.kind.is_embedded() {
-        let what =
+        let message =
             "this listener serves only the embedded queue, but `queue.kind` is not \"embedded\"";
         let path = KeyPath::new(&["queue", "listen"]);
         problems.add_new(
-            Problem::error(path, what)
+            Problem::error(path, message)
                 .hint("remove this section; consumers of SQS connect to AWS directly"),
         );
     }
     if listen.access_keys.is_empty() {
-        let what = "there are no access keys, so no consumer could connect";
+        let message = "there are no access keys, so no consumer could connect";
         problems.add_new(
-            Problem::error(at("access_keys"), what)
+            Problem::error(key_path("access_keys"), message)
                 .hint("`hookgate queue keys new` creates a key and prints the line to add"),
         );
     }
     for id in listen.access_keys.keys() {
-        if let Err(what) = key_id(id) {
-            problems.add_new(Problem::error(at("access_keys").then(id), what));
+        if let Err(message) = key_id(id) {
+            problems.add_new(Problem::error(key_path("access_keys").then(id), message));
         }
     }
     let keys = listen.access_keys.iter();
@@ -76,8 +76,8 @@ pub(super) fn consumers(
 
 fn address(listen: &Listen, problems: &mut Problems) -> SocketAddr {
     listen.address.parse().unwrap_or_else(|_| {
-        let what = format!("{:?} is not an IP address and a port", listen.address);
-        let problem = Problem::error(at("address"), what);
+        let message = format!("{:?} is not an IP address and a port", listen.address);
+        let problem = Problem::error(key_path("address"), message);
         problems.add_new(
             problem.hint(
                 "write it as \"127.0.0.1:9324\" or \"[::]:9324\"; host names are not resolved",
@@ -92,24 +92,30 @@ fn address(listen: &Listen, problems: &mut Problems) -> SocketAddr {
 pub(super) fn policy(config: &Config, delivers: bool, problems: &mut Problems) -> QueuePolicy {
     let embedded = &config.queue.embedded;
     let at = |key| KeyPath::new(&["queue", "embedded", key]);
-    let least = Duration::from_mins(1);
+    let minimum = Duration::from_mins(1);
     for (key, kept) in [
         ("retention", embedded.retention.0),
         ("dead_letter_retention", embedded.dead_letter_retention.0),
     ] {
-        if !(least..=SQS_MOST).contains(&kept) {
-            let what = format!("{} is not between 1 minute and 14 days", shown(kept));
-            problems.add_new(Problem::error(at(key), what));
+        if !(minimum..=SQS_MAX_RETENTION).contains(&kept) {
+            let message = format!(
+                "{} is not between 1 minute and 14 days",
+                format_duration(kept)
+            );
+            problems.add_new(Problem::error(at(key), message));
         }
     }
     if embedded.max_receives == Some(0) {
-        let what = "the value is zero, so no message could ever be received";
-        problems.add_new(Problem::error(at("max_receives"), what));
+        let message = "the value is zero, so no message could ever be received";
+        problems.add_new(Problem::error(at("max_receives"), message));
     }
     let visibility = embedded.visibility.0;
-    if visibility.is_zero() || visibility > MOST_HIDDEN {
-        let what = format!("{} is not between 1 second and 12 hours", shown(visibility));
-        problems.add_new(Problem::error(at("visibility"), what));
+    if visibility.is_zero() || visibility > MAX_VISIBILITY_TIMEOUT {
+        let message = format!(
+            "{} is not between 1 second and 12 hours",
+            format_duration(visibility)
+        );
+        problems.add_new(Problem::error(at("visibility"), message));
     }
     QueuePolicy {
         retention: embedded.retention.0,
@@ -138,31 +144,31 @@ impl LoadedConfig {
         let Some(settings) = &self.settings.consumers else {
             return (keys, problems);
         };
-        for (id, place) in &settings.access_keys {
-            let path = at("access_keys").then(id);
-            let secret = place.read(environment).and_then(|value| {
+        for (id, reference) in &settings.access_keys {
+            let path = key_path("access_keys").then(id);
+            let secret = reference.read(environment).and_then(|value| {
                 let value = value.verbatim();
-                if let Some(oddity) = value.oddity() {
-                    let what = format!("{place} looks wrong: {oddity}");
-                    problems.add(Problem::warning(path.clone(), what));
+                if let Some(oddity) = value.lint_warning() {
+                    let message = format!("{reference} looks wrong: {oddity}");
+                    problems.add(Problem::warning(path.clone(), message));
                 }
                 let secret = str::from_utf8(value.expose())
                     .ok()
                     .map(AccessSecret::new)
                     .transpose();
-                secret.map_err(|error| format!("{place}: {error}"))
+                secret.map_err(|error| format!("{reference}: {error}"))
             });
             match secret {
                 Ok(Some(secret)) => drop(keys.insert(id.clone(), secret)),
                 Ok(None) => {
-                    let what = format!(
-                        "{place} is not UTF-8 text, so no SDK can sign with it: this key is ignored"
+                    let message = format!(
+                        "{reference} is not UTF-8 text, so no SDK can sign with it: this key is ignored"
                     );
-                    problems.add(Problem::warning(path, what).hint("save the secret as UTF-8"));
+                    problems.add(Problem::warning(path, message).hint("save the secret as UTF-8"));
                 }
-                Err(what) => {
-                    let problem = Problem::error(path, what);
-                    problems.add(match place {
+                Err(message) => {
+                    let problem = Problem::error(path, message);
+                    problems.add(match reference {
                         SecretRef::File(file) if !file.exists() => {
                             problem.hint(format!("`hookgate queue keys new {id}` creates the file"))
                         }

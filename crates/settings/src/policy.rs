@@ -16,14 +16,14 @@ use hookgate_schema::{InFlightPolicy, NoEventId, RepeatPolicy, SameIdPolicy};
 
 use super::problem::{KeyPath, Problem};
 use super::settings::{SourceSettings, TOLERANCE};
-use super::units::{LONGEST, shown};
+use super::units::{MAX_DURATION, format_duration};
 
 /// The maximum lease, which is also used if the provider's retry delay is unknown. A lease is the time for which one
 /// gateway owns an unfinished claim.
 pub(super) const MAX_LEASE: Duration = Duration::from_secs(30);
 
 /// Maximum time that a delivery waits for its response.
-const MAX_ANSWER: Duration = Duration::from_secs(5);
+const MAX_RESPONSE: Duration = Duration::from_secs(5);
 
 /// The lifetime of claims under `claim_ttl = "auto"` until the queue reports its retention. It is SQS's maximum
 /// retention of 14 days (SQS quotas, message retention) plus one day, so that claims live long enough after a move to
@@ -60,12 +60,12 @@ pub(super) struct ProviderFacts {
 }
 
 impl ProviderFacts {
-    pub(super) fn of(manifest: &Manifest) -> Self {
+    pub(super) fn from_manifest(manifest: &Manifest) -> Self {
         let retry_window = match manifest.max_attempts {
             Some(1) => Some(Duration::ZERO),
             _ => manifest
                 .retry_window_s
-                .map(|seconds| LONGEST.min(Duration::from_secs(seconds))),
+                .map(|seconds| MAX_DURATION.min(Duration::from_secs(seconds))),
         };
         Self {
             timeout: manifest.timeout_ms.map(Duration::from_millis),
@@ -79,7 +79,7 @@ impl ProviderFacts {
             signed_time: manifest.signed_time,
             max_age: manifest
                 .max_age_s
-                .map(|seconds| LONGEST.min(Duration::from_secs(seconds))),
+                .map(|seconds| MAX_DURATION.min(Duration::from_secs(seconds))),
             signs_time: manifest.signed_time.is_some()
                 || has_default(manifest, "timestamp")
                 || manifest.sample.as_ref().is_some_and(holds_time),
@@ -97,7 +97,7 @@ impl ProviderFacts {
 
     fn answer_deadline(&self) -> Duration {
         self.timeout
-            .map_or(MAX_ANSWER, |timeout| MAX_ANSWER.min(timeout * 7 / 10))
+            .map_or(MAX_RESPONSE, |timeout| MAX_RESPONSE.min(timeout * 7 / 10))
     }
 
     /// Chooses `TakeOver` if the provider retries at most once, or sooner than a claim's owner can finish. Such a
@@ -119,11 +119,11 @@ impl ProviderFacts {
 
     /// Creates the problem for a duration that is shorter than the provider's retry period. It is an error unless the
     /// manifest sets `retry_window_warns`.
-    fn outlasts(&self, path: KeyPath, what: String) -> Problem {
+    fn outlasts(&self, path: KeyPath, message: String) -> Problem {
         if self.retry_window_warns {
-            Problem::warning(path, what)
+            Problem::warning(path, message)
         } else {
-            Problem::error(path, what)
+            Problem::error(path, message)
         }
     }
 
@@ -134,7 +134,7 @@ impl ProviderFacts {
 
 fn has_default(manifest: &Manifest, option: &str) -> bool {
     let mut all = manifest.options.iter();
-    all.any(|it| it.name == option && it.default.is_some())
+    all.any(|spec| spec.name == option && spec.default.is_some())
 }
 
 fn holds_time(sample: &Sample) -> bool {
@@ -154,7 +154,7 @@ pub(super) fn policy(
 ) -> SourcePolicy {
     let floor = timing.lease_floor();
     let lease = provider.lease(floor);
-    let least = timing.window + lease;
+    let minimum = timing.window + lease;
     let same_id = if provider.body_stable {
         SameIdPolicy::Distinct
     } else {
@@ -179,7 +179,7 @@ pub(super) fn policy(
         claim_ttl_follows_queue: source.claim_ttl.is_none(),
         content_ttl: source
             .content_ttl
-            .unwrap_or_else(|| provider.retries_for().max(least)),
+            .unwrap_or_else(|| provider.retries_for().max(minimum)),
         lease,
         answer_deadline: provider.answer_deadline(),
         in_flight: source
@@ -203,10 +203,10 @@ pub(super) fn check(
     timing: &Timing,
 ) -> Vec<Problem> {
     let source = &settings.path();
-    let least = timing.window + policy.lease;
+    let minimum = timing.window + policy.lease;
     let mut problems = Vec::new();
-    problems.extend(check_claim_ttl(policy, provider, least, source));
-    problems.extend(check_content_ttl(policy, provider, least, source));
+    problems.extend(check_claim_ttl(policy, provider, minimum, source));
+    problems.extend(check_content_ttl(policy, provider, minimum, source));
     problems.extend(check_max_age(policy, provider, source));
     problems.extend(check_redelivery(policy, provider, source));
     problems
@@ -225,59 +225,59 @@ fn check_redelivery(
     }
     let path = source.then("redelivery");
     let Some(window) = window else {
-        let what = "it is unknown whether the provider retries automatically; if it does, its retries would be queued again";
+        let message = "it is unknown whether the provider retries automatically; if it does, its retries would be queued again";
         return Some(
-            Problem::warning(path, what)
+            Problem::warning(path, message)
                 .hint("use \"suppress\" unless you are sure that the provider does not retry"),
         );
     };
-    let what = format!(
+    let message = format!(
         "the provider retries automatically for {}, so its retries after {} would be queued again",
-        shown(window),
-        shown(after)
+        format_duration(window),
+        format_duration(after)
     );
     let hint = format!(
         "use \"suppress\", or a `redelivery_after` of \"{}\" or more, which the default ensures",
-        shown(window)
+        format_duration(window)
     );
-    Some(provider.outlasts(path, what).hint(hint))
+    Some(provider.outlasts(path, message).hint(hint))
 }
 
 fn check_claim_ttl(
     policy: &SourcePolicy,
     provider: &ProviderFacts,
-    least: Duration,
+    minimum: Duration,
     source: &KeyPath,
 ) -> Option<Problem> {
     let path = source.then("claim_ttl");
     let ttl = policy.claim_ttl;
     if let Some(window) = provider.retry_window.filter(|window| *window >= ttl) {
-        let what = format!(
+        let message = format!(
             "{} is too short: the provider retries for {}, so its last retries would count as new events",
-            shown(ttl),
-            shown(window),
+            format_duration(ttl),
+            format_duration(window),
         );
-        let problem = if ttl < least {
-            Problem::error(path, what)
+        let problem = if ttl < minimum {
+            Problem::error(path, message)
         } else {
-            provider.outlasts(path, what)
+            provider.outlasts(path, message)
         };
         return Some(problem.hint(TTL_HINT));
     }
-    (ttl < least).then(|| {
-        let what = format!(
+    (ttl < minimum).then(|| {
+        let message = format!(
             "{} is too short: claims must last at least {} (the queue's deduplication window plus one lease)",
-            shown(ttl),
-            shown(least)
+            format_duration(ttl),
+            format_duration(minimum)
         );
-        Problem::error(path, what).hint(TTL_HINT)
+        Problem::error(path, message).hint(TTL_HINT)
     })
 }
 
 fn check_content_ttl(
     policy: &SourcePolicy,
     provider: &ProviderFacts,
-    least: Duration,
+    minimum: Duration,
     source: &KeyPath,
 ) -> Option<Problem> {
     let path = source.then("content_ttl");
@@ -285,22 +285,22 @@ fn check_content_ttl(
     if policy.repeat == RepeatPolicy::Deliver {
         return None;
     }
-    if ttl < least {
-        let what = format!(
+    if ttl < minimum {
+        let message = format!(
             "{} is too short: claims must last at least {} (the queue's deduplication window plus one lease)",
-            shown(ttl),
-            shown(least)
+            format_duration(ttl),
+            format_duration(minimum)
         );
-        return Some(Problem::error(path, what).hint("remove this key to use the default"));
+        return Some(Problem::error(path, message).hint("remove this key to use the default"));
     }
     let window = provider.retry_window.filter(|window| ttl < *window)?;
-    let what = format!(
+    let message = format!(
         "{} is shorter than the provider's retry period of {}: later retries of an event without an id count as new \
          events",
-        shown(ttl),
-        shown(window),
+        format_duration(ttl),
+        format_duration(window),
     );
-    Some(Problem::warning(path, what))
+    Some(Problem::warning(path, message))
 }
 
 fn check_max_age(
@@ -309,7 +309,7 @@ fn check_max_age(
     source: &KeyPath,
 ) -> Option<Problem> {
     let path = source.then("max_age");
-    let age = shown(policy.max_age);
+    let age = format_duration(policy.max_age);
     if !provider.signs_time {
         return None;
     }
@@ -324,20 +324,20 @@ fn check_max_age(
             ),
         )),
         (Some(SignedTime::Event), Some(window)) => {
-            let window = shown(window);
-            let what = format!(
+            let window = format_duration(window);
+            let message = format!(
                 "{age} is too short: the provider signs the event's time and retries for {window}, so later retries \
                  would get 401"
             );
-            Some(Problem::warning(path, what).hint(format!("set `max_age = \"{window}\"`")))
+            Some(Problem::warning(path, message).hint(format!("set `max_age = \"{window}\"`")))
         }
         (None, Some(window)) => {
-            let window = shown(window);
-            let what = format!(
+            let window = format_duration(window);
+            let message = format!(
                 "{age} may be too short: the plugin does not declare whether the event's or the attempt's time is \
                  signed, and the provider retries for {window}"
             );
-            Some(Problem::warning(path, what).hint(format!(
+            Some(Problem::warning(path, message).hint(format!(
                 "if retries carry the first attempt's time, set `max_age = \"{window}\"`"
             )))
         }
@@ -356,12 +356,12 @@ pub(super) fn identity(
     let replaces_id = has_default(manifest, "id") && source.options.contains_key("id");
     // If the signature is in the query, a timestamp in the query also changes with each attempt and is not content.
     let in_query = options.get("header").filter(|at| at.starts_with("query:"));
-    let places = ["token", "header"]
+    let locations = ["token", "header"]
         .into_iter()
         .chain(in_query.map(|_| "timestamp"))
         .filter_map(|name| options.get(name));
-    let hidden = places.flat_map(|places| places.split('|'));
-    let hidden = hidden.filter_map(|place| place.strip_prefix("query:"));
+    let hidden = locations.flat_map(|locations| locations.split('|'));
+    let hidden = hidden.filter_map(|location| location.strip_prefix("query:"));
     let headers = manifest.content_headers.iter();
     let mut unsigned = manifest.unsigned(options);
     if let Some(key) = &source.ordering_key
@@ -376,7 +376,7 @@ pub(super) fn identity(
         varying: manifest.varying.clone(),
         content_headers: headers.filter_map(|name| name.parse().ok()).collect(),
         hidden_parameters: hidden.map(str::to_owned).collect(),
-        told_query: public_url.and_then(|url| Url::of(url).query.map(str::to_owned)),
+        public_url_query: public_url.and_then(|url| Url::parse(url).query.map(str::to_owned)),
     }
 }
 
@@ -395,7 +395,7 @@ pub fn rule(source: &Source) -> Option<String> {
     let without_id = match policy.no_event_id {
         NoEventId::Reject => "rejected (`no_event_id`)".to_owned(),
         NoEventId::Hash => {
-            let ttl = shown(policy.content_ttl);
+            let ttl = format_duration(policy.content_ttl);
             format!(
                 "identified by its content and deduplicated for {ttl} (`content_ttl`, `repeat`)"
             )

@@ -23,8 +23,8 @@ pub(super) fn read(
             problems.add_all(proxy.warning(text, at).into_iter().collect());
             Some(proxy)
         }
-        Err(what) => {
-            problems.add_new(Problem::error(at, what));
+        Err(message) => {
+            problems.add_new(Problem::error(at, message));
             None
         }
     }
@@ -39,7 +39,7 @@ impl Settings {
             .flat_map(|source| source.secrets.values().flatten());
         let uses_aws = matches!(self.backend.store, StoreSettings::DynamoDb(_))
             || matches!(self.backend.queue, QueueSettings::Sqs(_))
-            || secrets.any(|place| place.at_aws().is_some());
+            || secrets.any(|reference| reference.at_aws().is_some());
         let fetches = self
             .sources
             .iter()

@@ -31,10 +31,10 @@ const SQS_WINDOW: Duration = Duration::from_secs(300);
 
 /// The number of messages that an SQS FIFO queue scans for available message groups (SQS developer guide, "FIFO queue
 /// quotas").
-const SQS_LOOKS_AT: u64 = 120_000;
+const SQS_SCAN_LIMIT: u64 = 120_000;
 
 /// The longest retention of an SQS queue or dead-letter queue (SQS quotas, message retention).
-pub(super) const SQS_MOST: Duration = Duration::from_hours(14 * 24);
+pub(super) const SQS_MAX_RETENTION: Duration = Duration::from_hours(14 * 24);
 
 /// The queue to which accepted events are written.
 #[derive(Debug, Deserialize)]
@@ -250,7 +250,7 @@ impl QueueKind {
     /// Returns a warning if this kind of queue performs poorly when it contains `high_water` messages.
     pub(super) fn too_deep(self, high_water: u64) -> Option<Problem> {
         match self {
-            Self::Sqs => (high_water > SQS_LOOKS_AT).then(sqs_too_deep),
+            Self::Sqs => (high_water > SQS_SCAN_LIMIT).then(sqs_too_deep),
             Self::Embedded | Self::Memory => None,
         }
     }
@@ -285,8 +285,8 @@ impl QueueSettings {
     pub fn longest_retention(&self) -> Option<Retention> {
         match self {
             Self::Sqs(_) => Some(Retention {
-                queue: SQS_MOST,
-                dead_letters: Some(SQS_MOST),
+                queue: SQS_MAX_RETENTION,
+                dead_letters: Some(SQS_MAX_RETENTION),
             }),
             Self::Store | Self::Embedded { .. } | Self::Memory => None,
         }
@@ -337,14 +337,14 @@ fn fifo_url(url: Option<&str>, at: &KeyPath, problems: &mut Problems) -> String 
             "specify the queue, as in [queue.sqs] url = \"https://sqs.REGION.amazonaws.com/ACCOUNT/NAME.fifo\"",
         ));
     } else if !url.starts_with("https://") && !url.starts_with("http://") {
-        let what = format!("{url:?} is not a queue URL");
+        let message = format!("{url:?} is not a queue URL");
         let hint = "write it as https://sqs.REGION.amazonaws.com/ACCOUNT/NAME.fifo";
-        problems.add_new(Problem::error(path(), what).hint(hint));
+        problems.add_new(Problem::error(path(), message).hint(hint));
     } else if url.strip_suffix(".fifo").is_none() {
-        let what = "this is a standard queue, which neither keeps order nor deduplicates: the URL of a FIFO queue \
+        let message = "this is a standard queue, which neither keeps order nor deduplicates: the URL of a FIFO queue \
             ends in .fifo";
         let hint = "create a FIFO queue; a standard queue cannot be converted";
-        problems.add_new(Problem::error(path(), what).hint(hint));
+        problems.add_new(Problem::error(path(), message).hint(hint));
     }
     url
 }
@@ -370,8 +370,8 @@ fn separate(sqs: &Sqs, problems: &mut Problems) -> Vec<SeparateQueue> {
                 .insert(tenant, name)
                 .filter(|other| *other != name)
             {
-                let what = format!("the tenant {tenant:?} already has the queue `{other}`");
-                problems.add_new(Problem::error(at.then("tenants"), what));
+                let message = format!("the tenant {tenant:?} already has the queue `{other}`");
+                problems.add_new(Problem::error(at.then("tenants"), message));
             }
         }
         let dead_letters = written.dead_letters.as_deref();
@@ -417,12 +417,12 @@ fn sqs(queue: &Queue, aws: &Aws, directory: &Path, problems: &mut Problems) -> S
 }
 
 fn sqs_too_deep() -> Problem {
-    let what = format!(
-        "SQS FIFO scans only the first {SQS_LOOKS_AT} messages for available groups: a backlog of that size in one \
+    let message = format!(
+        "SQS FIFO scans only the first {SQS_SCAN_LIMIT} messages for available groups: a backlog of that size in one \
          group blocks all other groups"
     );
     let hint = format!(
-        "use at most {SQS_LOOKS_AT}; above that depth, new events get 429 so that the provider can retry them later"
+        "use at most {SQS_SCAN_LIMIT}; above that depth, new events get 429 so that the provider can retry them later"
     );
-    Problem::warning(KeyPath::new(&["queue", "pressure", "high_water"]), what).hint(hint)
+    Problem::warning(KeyPath::new(&["queue", "pressure", "high_water"]), message).hint(hint)
 }

@@ -13,7 +13,7 @@ use super::LoadedConfig;
 use super::policy::AUTO_TTL;
 use super::problem::{KeyPath, Problem, Problems};
 use super::settings::QueueSettings;
-use super::units::shown;
+use super::units::format_duration;
 
 const DAY: Duration = Duration::from_hours(24);
 
@@ -42,12 +42,12 @@ impl LoadedConfig {
             .map(|last| format!(" (up to sequence number {last} in {})", directory.display()))
             .unwrap_or_default();
         let Some(retention) = policy.limited() else {
-            let what = format!(
+            let message = format!(
                 "without a destination or `[queue.listen]`, nothing consumes the queue: all messages are kept{so_far}, and the queue's \
                  depth never causes a 429"
             );
             if !so_far.is_empty() {
-                problems.add(Problem::note(at, what));
+                problems.add(Problem::note(at, message));
             }
             return self.located(problems);
         };
@@ -55,17 +55,17 @@ impl LoadedConfig {
             LimitsFrom::FirstConsumer => "a consumer first receives",
             LimitsFrom::Start => "the gateway starts",
         };
-        let kept = shown(retention.queue);
-        let most = self.settings.pressure.high_water;
-        let what = format!(
-            "once {from}, messages are deleted after {kept}, and new events get 429 while {most} messages are \
+        let kept = format_duration(retention.queue);
+        let max = self.settings.pressure.high_water;
+        let message = format!(
+            "once {from}, messages are deleted after {kept}, and new events get 429 while {max} messages are \
              queued; earlier messages{so_far} are kept for {kept} from that moment and do not count towards this \
              limit"
         );
         problems.add(if policy.is_consumed {
-Problem::note(at, what)
+Problem::note(at, message)
 } else {
-Problem::warning(at, what)
+Problem::warning(at, message)
                 .hint("nothing consumes the queue, so messages would expire unread: add a destination or `[queue.listen]`, or remove `queue.embedded.limits_from`")
 });
         problems.extend(self.outlives(retention).0);
@@ -86,23 +86,23 @@ Problem::warning(at, what)
     ) -> (Problems, Duration) {
         let needs = retention.total() + DAY;
         let mut problems = self.problems.none();
-        let mut lacks = Duration::ZERO;
+        let mut shortfall = Duration::ZERO;
         let mut check = |path: KeyPath, ttl: Option<Duration>| {
             let Some(ttl) = ttl.filter(|ttl| *ttl <= needs) else {
                 return;
             };
-            lacks = lacks.max(needs.saturating_sub(ttl).max(Duration::from_secs(1)));
+            shortfall = shortfall.max(needs.saturating_sub(ttl).max(Duration::from_secs(1)));
             problems.add(too_short(path, ttl, retention));
         };
-        let of_store = self.settings.claim_ttl;
-        check(KeyPath::new(&["store", "claim_ttl"]), of_store);
+        let store_ttl = self.settings.claim_ttl;
+        check(KeyPath::new(&["store", "claim_ttl"]), store_ttl);
         for source in sources {
             // A TTL equal to `store.claim_ttl` was already checked above.
-            let own = source.claim_ttl.filter(|ttl| Some(*ttl) != of_store);
-            check(source.path().then("claim_ttl"), own);
+            let source_ttl = source.claim_ttl.filter(|ttl| Some(*ttl) != store_ttl);
+            check(source.path().then("claim_ttl"), source_ttl);
         }
         self.document.locate(&mut problems);
-        (problems, lacks)
+        (problems, shortfall)
     }
 }
 
@@ -112,19 +112,19 @@ fn too_short(path: KeyPath, ttl: Duration, retention: Retention) -> Problem {
         |kept| {
             format!(
                 "its dead-letter queue keeps them for another {}",
-                shown(kept)
+                format_duration(kept)
             )
         },
     );
-    let what = format!(
+    let message = format!(
         "{} is too short: the queue keeps messages for {}, {dead_letters}, and a claim must outlive both by more \
          than a day, or an event could be sent twice",
-        shown(ttl),
-        shown(retention.queue),
+        format_duration(ttl),
+        format_duration(retention.queue),
     );
     let hint = format!(
         "use \"auto\", or at least \"{}\", or shorten the retention of the queues",
-        shown(follows(retention))
+        format_duration(follows(retention))
     );
-    Problem::error(path, what).hint(hint)
+    Problem::error(path, message).hint(hint)
 }

@@ -53,7 +53,7 @@ pub struct LastGoodCopy {
 
 impl LastGoodCopy {
     /// Locates the copy of a configuration. Returns `None` if `file` is not an S3 URL.
-    pub fn of(file: &Path) -> Option<Self> {
+    pub fn for_file(file: &Path) -> Option<Self> {
         let name = HEXLOWER.encode(&crypto::sha256(in_s3(file)?.as_bytes())[..8]);
         let directory = std::env::var_os(DIRECTORY).filter(|named| !named.is_empty());
         let directory = PathBuf::from(directory.unwrap_or_else(|| "config-cache".into()));
@@ -99,7 +99,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_marked_text_is_refused_wherever_it_is_cut() {
+    fn a_marked_text_is_rejected_wherever_it_is_cut() {
         for (first, rest) in [
             ("# begin", "\n[a]\nb = 1\n\n# end"),
             ("\u{feff}\r\n #BEGIN", " \r\n[a]\r\n#  End"),
@@ -112,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn a_text_without_the_mark_is_refused_only_when_blank() {
+    fn a_text_without_the_mark_is_rejected_only_when_blank() {
         assert_eq!(check_whole(b"# begin with the server\n[server]\n"), Ok(()));
         assert!(check_whole(b" \r\n").unwrap_err().contains("empty"));
     }

@@ -47,12 +47,12 @@ pub(super) fn proxies(server: &Server, problems: &mut Problems) -> TrustedProxie
         );
     }
     if server.trusted_proxies.is_empty() {
-        let what = "this key needs `server.trusted_proxies`";
+        let message = "this key needs `server.trusted_proxies`";
         if server.proxy_protocol {
-            problems.add_new(Problem::error(at("proxy_protocol"), what).hint(hint));
+            problems.add_new(Problem::error(at("proxy_protocol"), message).hint(hint));
         }
         if server.forwarded_header.is_some() {
-            problems.add_new(Problem::warning(at("forwarded_header"), what).hint(hint));
+            problems.add_new(Problem::warning(at("forwarded_header"), message).hint(hint));
         }
     }
     TrustedProxies {
@@ -73,7 +73,7 @@ pub struct SenderSettings {
 
 impl SenderSettings {
     /// `path` is the source's key path.
-    pub(super) fn of(
+    pub(super) fn new(
         source: &Source,
         path: &KeyPath,
         directory: &Path,
@@ -158,7 +158,7 @@ impl SenderSettings {
                     .ok_or("the authority must be certificates in PEM format".into())
             });
             rule.map(Arc::new)
-                .map_err(|what| Problem::error(at.then("authority"), what))
+                .map_err(|message| Problem::error(at.then("authority"), message))
         };
         Ok(SenderRules {
             addresses: self.addresses.clone(),

@@ -173,7 +173,7 @@ pub struct PluginDirectory {
 
 impl PluginDirectory {
     /// Resolves the configured path, or the default `plugins`, against `directory`.
-    pub fn of(directory: &Path, named: Option<&Path>) -> Self {
+    pub fn new(directory: &Path, named: Option<&Path>) -> Self {
         Self {
             path: directory.join(named.unwrap_or(Path::new("plugins"))),
             is_named: named.is_some(),
@@ -198,13 +198,13 @@ impl Settings {
     /// Returns the secret references without those of the history, which must not keep a gateway from serving.
     pub fn secrets_for_readiness(&self) -> impl Iterator<Item = &SecretRef> {
         let worker = &self.worker;
-        let of_worker = worker
+        let worker_secrets = worker
             .secrets
             .iter()
             .filter(|secret| !worker.history_secrets.contains(secret));
         self.source_secrets()
             .chain(self.access_keys())
-            .chain(of_worker)
+            .chain(worker_secrets)
             .chain(self.fixed_secrets())
     }
 
@@ -215,9 +215,9 @@ impl Settings {
             .chain(&self.worker.secrets)
             .chain(&self.worker.history_secrets)
             .chain(
-                self.certificates
-                    .iter()
-                    .flat_map(|own| [&own.files.certificate, &own.files.key]),
+                self.certificates.iter().flat_map(|certificate| {
+                    [&certificate.files.certificate, &certificate.files.key]
+                }),
             )
             .chain(self.api.iter().flat_map(ApiSettings::secrets))
     }
@@ -230,7 +230,9 @@ impl Settings {
 
     /// Returns the secret references of the consumers' access keys.
     pub fn access_keys(&self) -> impl Iterator<Item = &SecretRef> {
-        self.consumers.iter().flat_map(|of| of.access_keys.values())
+        self.consumers
+            .iter()
+            .flat_map(|consumers| consumers.access_keys.values())
     }
 
     /// Returns the directory of the embedded queue, also in a worker that reaches it through its listener.
@@ -271,14 +273,14 @@ impl Settings {
         let listeners: Vec<_> = self
             .certificates
             .iter()
-            .map(|own| own.listener)
+            .map(|certificate| certificate.listener)
             .chain(before.acme.as_ref().map(|_| TlsListener::Ingress))
             .collect();
         self.certificates.extend(
             before
                 .certificates
                 .drain(..)
-                .filter(|own| !listeners.contains(&own.listener)),
+                .filter(|certificate| !listeners.contains(&certificate.listener)),
         );
         let mut sections = Vec::new();
         // These settings have defaults that depend on whether there are destinations.
@@ -351,11 +353,11 @@ pub struct BackendSettings {
 impl BackendSettings {
     /// Returns the directory of the embedded queue, or `None` if the queue is not embedded.
     pub fn queue_directory(&self) -> Option<&Path> {
-        let of_store = self
+        let store_directory = self
             .store
             .directory()
             .filter(|_| self.queue == QueueSettings::Store);
-        of_store.or(self.queue.directory())
+        store_directory.or(self.queue.directory())
     }
 
     /// Returns whether the store or the queue is an external service.

@@ -23,24 +23,26 @@ pub(super) fn contradiction(config: &Config) -> Option<Problem> {
     // Binary bodies are base64-encoded, which uses four characters for every three bytes.
     let binary = text / 4 * 3;
     let at = || KeyPath::new(&["server", "max_body"]);
-    let room = format!(
+    let capacity_text = format!(
         "attributes use up to {ATTRIBUTES} bytes of `queue.max_message` ({message} bytes), which leaves {text} \
          bytes for a text body and {binary} for a binary body, which is sent in base64"
     );
     if body > text {
-        let what =
-            format!("{body} bytes is more than a message can hold: {room}; larger bodies get 413");
+        let description = format!(
+            "{body} bytes is more than a message can hold: {capacity_text}; larger bodies get 413"
+        );
         let hint =
             "lower this limit, or raise `queue.max_message` if the queue accepts larger messages";
         return Some(match config.server.max_body {
-            Some(_) => Problem::warning(at(), what).hint(hint),
+            Some(_) => Problem::warning(at(), description).hint(hint),
             // Without an explicit `max_body`, the operator presumably accepts the queue's limit.
-            None => Problem::note(at(), what),
+            None => Problem::note(at(), description),
         });
     }
     (body > binary).then(|| {
-        let what = format!("binary bodies may get 413 even below {body} bytes: {room}");
-        Problem::note(at(), what)
+        let description =
+            format!("binary bodies may get 413 even below {body} bytes: {capacity_text}");
+        Problem::note(at(), description)
     })
 }
 
@@ -50,7 +52,7 @@ mod tests {
     use crate::problem::Severity;
     use crate::units::Size;
 
-    fn of(body: usize, message: usize) -> Option<Problem> {
+    fn problem_for(body: usize, message: usize) -> Option<Problem> {
         let mut config = Config::default();
         config.server.max_body = Some(Size(body));
         config.queue.max_message = Size(message);
@@ -58,26 +60,30 @@ mod tests {
     }
 
     #[test]
-    fn a_body_that_no_message_holds_is_named_with_the_numbers() {
-        assert_eq!(of(1 << 20, 1 << 20), None, "the defaults");
-        let smaller_queue = of(1 << 20, 256 << 10).unwrap();
+    fn a_body_limit_above_the_message_limit_is_reported_with_both_sizes() {
+        assert_eq!(problem_for(1 << 20, 1 << 20), None, "the defaults");
+        let smaller_queue = problem_for(1 << 20, 256 << 10).unwrap();
         assert_eq!(smaller_queue.severity, Severity::Warning);
         let mut left_out = Config::default();
         left_out.queue.max_message = Size(256 << 10);
         let left_out = contradiction(&left_out).unwrap();
         assert_eq!(
-            (left_out.severity, left_out.what),
-            (Severity::Note, smaller_queue.what)
+            (left_out.severity, left_out.message),
+            (Severity::Note, smaller_queue.message)
         );
-        assert_eq!(of(700_000, 1 << 20), None, "any body fits");
-        let problem = of(2 << 20, 256 << 10).unwrap();
+        assert_eq!(problem_for(700_000, 1 << 20), None, "any body fits");
+        let problem = problem_for(2 << 20, 256 << 10).unwrap();
         assert_eq!(problem.severity, Severity::Warning);
         let numbers = ["2097152", "262144", "12288", "249856", "187392"];
         for number in numbers {
-            assert!(problem.what.contains(number), "{number}: {}", problem.what);
+            assert!(
+                problem.message.contains(number),
+                "{number}: {}",
+                problem.message
+            );
         }
-        let problem = of(1_000_000, 1 << 20).unwrap();
+        let problem = problem_for(1_000_000, 1 << 20).unwrap();
         assert_eq!(problem.severity, Severity::Note);
-        assert!(problem.what.contains("777216"), "{}", problem.what);
+        assert!(problem.message.contains("777216"), "{}", problem.message);
     }
 }

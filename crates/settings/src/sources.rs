@@ -81,7 +81,7 @@ impl LoadedConfig {
         sources: impl IntoIterator<Item = &'a SourceSettings>,
         plugins: &impl PluginCatalog,
         environment: &impl Environment,
-        about: &SourceContext<'_>,
+        context: &SourceContext<'_>,
     ) -> (Vec<Source>, Problems) {
         let mut problems = self.problems.none();
         let mut quotas = BTreeMap::new();
@@ -92,11 +92,11 @@ impl LoadedConfig {
                 &self.settings,
                 plugins,
                 environment,
-                about,
+                context,
                 &mut trials,
             );
             problems.add_all(found);
-            let metrics = about.telemetry.source(&settings.tenant, &settings.name);
+            let metrics = context.telemetry.source(&settings.tenant, &settings.name);
             let tenant = settings.tenant.clone();
             let name = settings.name.clone();
             let quota = quotas.entry(tenant.to_string());
@@ -135,18 +135,19 @@ fn prepare(
     settings: &Settings,
     plugins: &impl PluginCatalog,
     environment: &impl Environment,
-    about: &SourceContext<'_>,
+    context: &SourceContext<'_>,
     trials: &mut PassedTrials,
 ) -> PreparedSource {
     let path = source.path();
     let Some(plugin) = plugins.plugin(&source.plugin) else {
-        let mut problems = vec![plugins.lacks(&source.plugin, path.then("plugin"))];
+        let mut problems =
+            vec![plugins.missing_plugin_problem(&source.plugin, path.then("plugin"))];
         problems.extend(secrets::unreadable(source, environment, &path));
         let policy = policy::policy(source, &ProviderFacts::default(), &settings.timing);
         return (Err(unavailable(&problems)), policy, problems);
     };
     let manifest = plugin.manifest();
-    let provider = ProviderFacts::of(manifest);
+    let provider = ProviderFacts::from_manifest(manifest);
     let mut policy = policy::policy(source, &provider, &settings.timing);
     let mut problems = check_manifest(source, manifest, &policy, &path);
     problems.extend(payloads::apply(&mut policy, source, manifest, settings));
@@ -173,9 +174,9 @@ fn prepare(
         secrets,
         senders,
         options,
-        about,
+        context,
     );
-    let found = options::try_out(source, &ready, &path, trials)
+    let found = options::run_trial(source, &ready, &path, trials)
         .map(|found| options::merged(found, &mut problems));
     // Each reload repeats warnings, and reads certificate authorities again.
     let can_be_kept = problems.is_empty() && found.is_none() && ready.senders.certificate.is_none();
@@ -207,12 +208,12 @@ fn ready(
     secrets: SourceSecrets,
     senders: SenderRules,
     options: BTreeMap<String, String>,
-    about: &SourceContext<'_>,
+    context: &SourceContext<'_>,
 ) -> ReadySource {
     let signature_headers = plugin.manifest().signature_headers(&options);
     let kept_signatures = source
         .keep_signature
-        .then(|| signatures::kept(plugin.manifest(), &options));
+        .then(|| signatures::kept_signatures(plugin.manifest(), &options));
     let identity = policy::identity(plugin.manifest(), &options, source);
     let unguarded = unguarded(source, &options, plugin.manifest());
     let unguarded = unguarded.map(|(option, without)| (option.name.clone(), without.to_owned()));
@@ -223,7 +224,7 @@ fn ready(
     let certificates = plugin.manifest().certificates.clone();
     let named = plugin.manifest().key_hosts.iter();
     let named = named.filter_map(|host| HostPattern::new(host)).collect();
-    let remote = about.keys.filter(|_| !approved.is_empty());
+    let remote = context.keys.filter(|_| !approved.is_empty());
     let label = format!("/{}/{}", source.tenant, source.name);
     let remote =
         remote.map(|keys| RemoteKeys::new(Arc::clone(keys), &label, approved, named, certificates));
@@ -238,7 +239,7 @@ fn ready(
         challenge,
         // This limits decompression before authentication, so the provider's default does not raise it.
         max_body: source.max_body,
-        lines: Some(Box::new(about.telemetry.place())),
+        lines: Some(Box::new(context.telemetry.log_limiter())),
     };
     ReadySource {
         plugin,
@@ -260,15 +261,15 @@ pub(super) fn with_defaults(
     manifest: &Manifest,
     source: &SourceSettings,
 ) -> BTreeMap<String, String> {
-    let given = &source.options;
+    let configured = &source.options;
     let defaults = manifest.options.iter().filter_map(|option| {
         let default = option.default.clone()?;
         Some((option.name.clone(), default))
     });
-    let given = given
+    let configured = configured
         .iter()
         .map(|(name, value)| (name.clone(), value.clone()));
-    defaults.chain(given).collect()
+    defaults.chain(configured).collect()
 }
 
 /// Computes the options that the manifest declares with `names_of`, unless they are already set. Each lists the key
@@ -276,7 +277,7 @@ pub(super) fn with_defaults(
 fn key_names(
     source: &SourceSettings,
     manifest: &Manifest,
-    given: &BTreeMap<String, String>,
+    configured: &BTreeMap<String, String>,
     environment: &impl Environment,
 ) -> BTreeMap<String, String> {
     let names = |secret: &str| {
@@ -291,7 +292,7 @@ fn key_names(
         names.collect::<Vec<_>>().join(" ")
     };
     let options = manifest.options.iter();
-    let options = options.filter(|option| !given.contains_key(&option.name));
+    let options = options.filter(|option| !configured.contains_key(&option.name));
     let named =
         options.filter_map(|option| Some((option.name.clone(), names(option.names_of.as_ref()?))));
     named.filter(|(_, names)| !names.is_empty()).collect()
@@ -307,50 +308,50 @@ fn check_manifest(
     let plugin = &manifest.name;
     let mut problems = Vec::new();
     if manifest.needs_public_url && source.public_url.is_none() {
-        let what = format!(
+        let message = format!(
             "this key is required, because the provider of `{plugin}` signs the URL that it calls"
         );
         problems.push(
-            Problem::error(path.then("public_url"), what)
+            Problem::error(path.then("public_url"), message)
                 .hint("write the URL exactly as it is registered with the provider"),
         );
     }
     if manifest.evidence == Some(Evidence::Experimental) {
-        let what = format!("`{plugin}` is experimental: its scheme could not be confirmed");
+        let message = format!("`{plugin}` is experimental: its scheme could not be confirmed");
         let hint = format!(
             "test it with a real delivery; `hookgate plugin inspect {plugin}` shows which details are uncertain"
         );
-        problems.push(Problem::warning(path.then("plugin"), what).hint(hint));
+        problems.push(Problem::warning(path.then("plugin"), message).hint(hint));
     }
     problems.extend(key_hosts(source, manifest, path));
     let options = with_defaults(manifest, source);
     let signs = signs_challenges(manifest, &options);
     if signs && !source.sign_challenges {
-        let what = format!(
+        let message = format!(
             "the provider of `{plugin}` verifies the endpoint with a handshake, which will be rejected because the \
              response must contain a MAC"
         );
         let hint = "set `sign_challenges = true` to sign these responses with the source's secret";
-        problems.push(Problem::warning(path.then("sign_challenges"), what).hint(hint));
+        problems.push(Problem::warning(path.then("sign_challenges"), message).hint(hint));
     }
-    problems.extend(options::missing_ones(source, manifest, path));
-    problems.extend(options::unknown_ones(source, manifest, path));
-    problems.extend(options::bad_ones(&options, manifest, policy, path));
+    problems.extend(options::missing_options(source, manifest, path));
+    problems.extend(options::unknown_options(source, manifest, path));
+    problems.extend(options::invalid_options(&options, manifest, policy, path));
     problems.extend(handshakes::check(source, &options, manifest, path));
     if source.keep_signature {
         problems.extend(signatures::check(manifest, &options, path));
     }
     let has_id = options.get("id").is_some_and(|at| !at.is_empty());
     if manifest.is_generic() && !has_id && source.repeat.is_none() {
-        let what = "this key is not set and the source has no `options.id`, so equal deliveries count as one event";
+        let message = "this key is not set and the source has no `options.id`, so equal deliveries count as one event";
         let hint = "set `repeat` to \"duplicate\" to keep this behaviour, or to \"deliver\" if every delivery is a \
             separate event (such as a heartbeat); or set `options.id`";
-        problems.push(Problem::warning(path.then("repeat"), what).hint(hint));
+        problems.push(Problem::warning(path.then("repeat"), message).hint(hint));
     }
     problems.extend(
         unguarded(source, &options, manifest).map(|(option, without)| {
-            let what = format!("this option is missing: without it {without}");
-            Problem::warning(path.then("options").then(&option.name), what)
+            let message = format!("this option is missing: without it {without}");
+            Problem::warning(path.then("options").then(&option.name), message)
                 .hint(option.description.as_str())
         }),
     );
@@ -361,8 +362,8 @@ fn check_manifest(
         .keys()
         .filter(|name| manifest.secret(name).is_none())
     {
-        let what = format!("the plugin `{plugin}` has no secret of that name");
-        let problem = Problem::error(path.then("secrets").then(name), what);
+        let message = format!("the plugin `{plugin}` has no secret of that name");
+        let problem = Problem::error(path.then("secrets").then(name), message);
         problems.push(problem.hint(nearest(name, "its secrets", known())));
     }
     problems
@@ -371,12 +372,12 @@ fn check_manifest(
 /// Returns whether the response to a handshake contains a MAC. If the plugin has an `answer` option, this depends on
 /// whether the option contains `{mac}`.
 fn signs_challenges(manifest: &Manifest, options: &BTreeMap<String, String>) -> bool {
-    let says_how = manifest.options.iter().any(|known| known.name == "answer");
+    let has_answer_option = manifest.options.iter().any(|known| known.name == "answer");
     let answer = options
         .get("answer")
         .map(String::as_str)
         .unwrap_or_default();
-    manifest.challenge.is_some() && (!says_how || answer.contains("{mac}"))
+    manifest.challenge.is_some() && (!has_answer_option || answer.contains("{mac}"))
 }
 
 /// Returns the unset options that would prevent forged events, such as events from another customer of the same
@@ -388,8 +389,9 @@ pub(super) fn unguarded<'a>(
 ) -> impl Iterator<Item = (&'a OptionSpec, &'a str)> {
     manifest.options.iter().filter_map(|option| {
         let is_missing = options.get(&option.name).is_none_or(String::is_empty);
-        let mut beside = option.guards_with.iter();
-        let is_missing = is_missing && beside.all(|secret| source.secrets.contains_key(secret));
+        let mut guard_options = option.guards_with.iter();
+        let is_missing =
+            is_missing && guard_options.all(|secret| source.secrets.contains_key(secret));
         Some((option, option.guards.as_deref().filter(|_| is_missing)?))
     })
 }
@@ -411,28 +413,28 @@ fn key_hosts(source: &SourceSettings, manifest: &Manifest, path: &KeyPath) -> Ve
             .is_some_and(|it| it.kind == SecretKind::Token)
     };
     if source.key_hosts.is_empty() && !known.is_empty() && source.secrets.keys().all(is_token) {
-        let what = format!(
+        let message = format!(
             "this key is missing, but the plugin `{plugin}` must fetch keys to verify signatures"
         );
         let hint =
             format!("write it as key_hosts = [\"{all}\"], or list only the hosts that you use");
         // This is only a warning if a token is configured, because a plugin may accept a token instead of a signature.
         let problem = if source.secrets.entries().is_empty() {
-            Problem::error(path, what)
+            Problem::error(path, message)
         } else {
-            Problem::warning(path, what)
+            Problem::warning(path, message)
         };
         return vec![problem.hint(&hint)];
     }
     let is_named = |host: &&HostPattern| !known.iter().any(|known| known.covers(host));
     let foreign = source.key_hosts.iter().filter(is_named);
     let problem = |host: &HostPattern| {
-        let what = format!("the plugin `{plugin}` does not fetch keys from {host}");
+        let message = format!("the plugin `{plugin}` does not fetch keys from {host}");
         let hint = match all.as_str() {
             "" => "the plugin does not fetch any keys".into(),
             all => format!("the plugin fetches keys from \"{all}\""),
         };
-        Problem::error(path.clone(), what).hint(&hint)
+        Problem::error(path.clone(), message).hint(&hint)
     };
     foreign.map(problem).collect()
 }
@@ -460,24 +462,25 @@ fn no_secret(source: &SourceSettings, manifest: &Manifest, path: &KeyPath) -> Op
     let specs = &manifest.secrets;
     let is_served = |spec: &SecretSpec| spec.required || source.secrets.contains_key(&spec.name);
     let fetches_keys = !manifest.key_hosts.is_empty();
-    let given = |option: &OptionSpec| source.options.contains_key(&option.name);
+    let configured = |option: &OptionSpec| source.options.contains_key(&option.name);
     let mut replacing = manifest.options.iter().filter(|o| o.replaces_secrets);
-    if replacing.any(given) || fetches_keys || specs.is_empty() || specs.iter().any(is_served) {
+    if replacing.any(configured) || fetches_keys || specs.is_empty() || specs.iter().any(is_served)
+    {
         return None;
     }
     let names: Vec<_> = specs.iter().map(|spec| spec.name.as_str()).collect();
     let names = names.join("`, `");
-    let what = format!(
+    let message = format!(
         "the plugin `{}` needs at least one of `{names}`",
         manifest.name
     );
     let hint = format!("write it as secrets.{} = [\"env:NAME\"]", specs[0].name);
-    Some(Problem::error(path.then("secrets"), what).hint(hint))
+    Some(Problem::error(path.then("secrets"), message).hint(hint))
 }
 
 /// Creates the error for a required secret or option that the source does not set.
 fn missing(path: KeyPath, plugin: &str, description: &str, example: &str) -> Problem {
-    let what = format!("this key is required by the plugin `{plugin}`");
+    let message = format!("this key is required by the plugin `{plugin}`");
     let hint = format!("{description}\nwrite it as {example}");
-    Problem::error(path, what).hint(hint.trim_start())
+    Problem::error(path, message).hint(hint.trim_start())
 }

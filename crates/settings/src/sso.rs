@@ -23,12 +23,12 @@ pub(crate) struct Sso {
     pub viewers: Vec<String>,
 }
 
-fn at(key: &str) -> KeyPath {
+fn key_path(key: &str) -> KeyPath {
     KeyPath::new(&["api", "sso", key])
 }
 
 fn range(text: &str) -> Result<IpNet, Problem> {
-    let (what, hint) = match AddressRanges::parse_range(text) {
+    let (message, hint) = match AddressRanges::parse_range(text) {
         Some(range) if range.prefix_len() > 0 => return Ok(range),
         Some(_) => (
             "would let every client choose its user",
@@ -39,7 +39,7 @@ fn range(text: &str) -> Result<IpNet, Problem> {
             "write it as \"10.0.1.5\" or \"10.0.1.0/28\"",
         ),
     };
-    Err(Problem::error(at("proxies"), format!("{text:?} {what}")).hint(hint))
+    Err(Problem::error(key_path("proxies"), format!("{text:?} {message}")).hint(hint))
 }
 
 fn users(key: &str, entries: &[String], problems: &mut Problems) -> Vec<String> {
@@ -50,7 +50,7 @@ fn users(key: &str, entries: &[String], problems: &mut Problems) -> Vec<String> 
     for entry in entries.iter().filter(|entry| *entry != "*") {
         let rest = entry.strip_prefix("*@").unwrap_or(entry);
         if rest.is_empty() || rest.starts_with('@') || rest.contains(['*', ',']) {
-            let problem = Problem::error(at(key), format!("{entry:?} matches no user"));
+            let problem = Problem::error(key_path(key), format!("{entry:?} matches no user"));
             problems.add(problem.hint("write one name, \"*@example.com\" or \"*\" in each entry"));
         }
     }
@@ -64,7 +64,7 @@ impl Sso {
             .filter_map(|range| range.map_err(|problem| problems.add(problem)).ok())
             .collect();
         if self.proxies.is_empty() {
-            let problem = Problem::error(at("proxies"), "this key is required");
+            let problem = Problem::error(key_path("proxies"), "this key is required");
             problems.add_new(
                 problem.hint(
                     "list the addresses from which the proxy connects, such as [\"127.0.0.1\"]",
@@ -74,11 +74,11 @@ impl Sso {
         let admins = users("admins", &self.admins, problems);
         let viewers = users("viewers", &self.viewers, problems);
         if admins.is_empty() && viewers.is_empty() {
-            let problem = Problem::error(at("admins"), "no user has a role");
+            let problem = Problem::error(key_path("admins"), "no user has a role");
             problems.add_new(problem.hint("list users in `admins` or `viewers`"));
         }
         let Ok(header) = self.header.trim().parse::<HeaderName>() else {
-            let problem = Problem::error(at("header"), "the name of a header is required");
+            let problem = Problem::error(key_path("header"), "the name of a header is required");
             problems.add_new(problem.hint("write it as \"X-Forwarded-Email\""));
             return None;
         };

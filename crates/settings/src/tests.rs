@@ -40,7 +40,7 @@ struct World {
 
 impl World {
     /// Creates an environment with this configuration and a valid secret in the variable `GOOD`.
-    fn of(text: &str) -> Self {
+    fn with_config(text: &str) -> Self {
         let mut world = Self::default();
         world.files.insert(FILE, text.as_bytes().to_vec());
         world.variables.insert("GOOD", KEY);
@@ -101,7 +101,7 @@ struct Catalogue;
 
 impl PluginCatalog for Catalogue {
     fn plugin(&self, name: &str) -> Option<Arc<dyn Plugin>> {
-        let says = match name {
+        let manifest_fields = match name {
             "github" => {
                 r#""max_attempts": 1, "timeout_ms": 10000, "every_delivery_has_id": true,
                 "secrets": [{"name": "secret", "kind": "mac", "description": "As in the webhook's settings."}],
@@ -127,8 +127,9 @@ impl PluginCatalog for Catalogue {
             }
             _ => return None,
         };
-        let json = format!(r#"{{"v": 1, "name": "{name}", "version": "1.0.0", {says}}}"#);
-        Some(Arc::new(FakePlugin::of(
+        let json =
+            format!(r#"{{"v": 1, "name": "{name}", "version": "1.0.0", {manifest_fields}}}"#);
+        Some(Arc::new(FakePlugin::with_manifest(
             &json,
             Ok(Verdict::Reject(Rejection::new(
                 RejectKind::Malformed,
@@ -144,13 +145,13 @@ impl PluginCatalog for Catalogue {
 
 /// Returns a configuration with one GitHub source, followed by `lines`.
 fn github(lines: &str) -> World {
-    World::of(&format!(
+    World::with_config(&format!(
         "[tenants.acme.sources.gh]\nplugin = \"github\"\nsecrets.secret = [\"env:GOOD\"]\n{lines}\n"
     ))
 }
 
 fn secret_from(reference: &str) -> World {
-    World::of(&format!(
+    World::with_config(&format!(
         "[tenants.acme.sources.gh]\nplugin = \"github\"\nsecrets.secret = [\"{reference}\"]\n"
     ))
 }

@@ -29,7 +29,7 @@ pub struct CertificateSettings {
     /// The locations of the certificate and its key.
     pub files: CertificateFiles,
     /// The configuration keys of the certificate and of its key.
-    pub(super) at: [KeyPath; 2],
+    pub(super) key_paths: [KeyPath; 2],
 }
 
 /// Returns whether a value is PEM text rather than its location.
@@ -55,7 +55,7 @@ pub(super) fn certificates(
     let mut add = |listener, section: &[&str], keys: [&str; 2], values: [&Option<String>; 2]| {
         let name = section.join(".");
         let at = keys.map(|key| KeyPath::new(section).then(key));
-        let (index, what) = match values {
+        let (index, message) = match values {
             [None, None] if keys[0] == "certificate" => (0, "this key is required".into()),
             [None, None] => return,
             [Some(_), None] => (0, format!("`{name}.{}` must also be set", keys[1])),
@@ -66,10 +66,10 @@ pub(super) fn certificates(
             }
             [Some(certificate), Some(key)] => {
                 let files = CertificateFiles { certificate: reference(certificate, directory), key: reference(key, directory) };
-                return all.push(CertificateSettings { listener, name, files, at });
+                return all.push(CertificateSettings { listener, name, files, key_paths: at });
             }
         };
-        problems.add_new(Problem::error(KeyPath::clone(&at[index]), what));
+        problems.add_new(Problem::error(KeyPath::clone(&at[index]), message));
     };
     let keys = ["tls_certificate", "tls_key"];
     add(

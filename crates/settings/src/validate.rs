@@ -46,7 +46,7 @@ pub(super) fn validate(mut config: Config, directory: &Path, problems: &mut Prob
     let settings = Settings {
         role: Role::All,
         api: api::settings(config, &worker, directory, problems),
-        worker_queue: WorkerQueue::of(&backend.queue, &worker.sections),
+        worker_queue: WorkerQueue::new(&backend.queue, &worker.sections),
         worker,
         listen: address(&config.server.listen, "server", problems),
         admin_listen: address(&config.admin.listen, "admin", problems),
@@ -64,7 +64,7 @@ pub(super) fn validate(mut config: Config, directory: &Path, problems: &mut Prob
         proxies: senders::proxies(server, problems),
         http: http_limits(config),
         drain_delay: config.server.drain_delay.0,
-        plugin_directory: PluginDirectory::of(directory, config.plugins.directory.as_deref()),
+        plugin_directory: PluginDirectory::new(directory, config.plugins.directory.as_deref()),
         pins: pins(config, problems),
         watch: Some(config.plugins.watch.0).filter(|every| !every.is_zero()),
         plugin: plugin_limits(config, directory),
@@ -131,26 +131,26 @@ fn validate_limits(config: &Config, settings: &Settings, problems: &mut Problems
 fn relations(settings: &Settings, problems: &mut Problems) {
     let http = &settings.http;
     if http.memory_budget < http.max_body {
-        let what = format!(
+        let message = format!(
             "{} bytes is less than `server.max_body` ({} bytes): the largest body would always get 503",
             http.memory_budget, http.max_body
         );
         problems.add_new(Problem::error(
             KeyPath::new(&["server", "memory_budget"]),
-            what,
+            message,
         ));
     }
     if settings.listen == settings.admin_listen && settings.listen.port() != 0 {
-        let what = "the address is the same as `server.listen`";
+        let message = "the address is the same as `server.listen`";
         problems.add_new(
-            Problem::error(KeyPath::new(&["admin", "listen"]), what)
+            Problem::error(KeyPath::new(&["admin", "listen"]), message)
                 .hint("give the admin listener a different port"),
         );
     }
     if settings.sources.is_empty() && settings.api.is_none() && !problems.has_errors() {
-        let what = "there are no sources, so every delivery will get 404";
+        let message = "there are no sources, so every delivery will get 404";
         problems.add_new(
-            Problem::warning(KeyPath::new(&["tenants"]), what)
+            Problem::warning(KeyPath::new(&["tenants"]), message)
                 .hint("add a section such as [tenants.TENANT.sources.SOURCE]"),
         );
     }
@@ -300,6 +300,6 @@ fn plugin_limits(config: &Config, directory: &Path) -> SandboxLimits {
         concurrent_calls: plugins.concurrent_calls,
         cache: plugins.cache.as_ref().map(|cache| directory.join(cache)),
         max_body: config.server.max_body(),
-        ..SandboxLimits::of(plugins.runtimes)
+        ..SandboxLimits::new(plugins.runtimes)
     }
 }

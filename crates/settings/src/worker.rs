@@ -71,7 +71,7 @@ impl WorkerSettings {
 
 impl WorkerQueue {
     /// Returns how a worker in the gateway's process reaches `queue`.
-    pub(super) fn of(queue: &QueueSettings, sections: &WorkerSections) -> Self {
+    pub(super) fn new(queue: &QueueSettings, sections: &WorkerSections) -> Self {
         match queue {
             QueueSettings::Sqs(sqs) => Self::Sqs {
                 url: sqs.url.clone(),
@@ -146,15 +146,15 @@ pub(super) fn validate(settings: &Settings, problems: &mut Problems) {
     let mut found = problems.none();
     found.add_all(sections.validate(&sources));
     if sections.delivers() && settings.backend.queue == QueueSettings::Memory {
-        let what = "the worker cannot read an in-memory queue\nhint: remove this key to use the embedded queue";
-        found.add(Problem::error(KeyPath::new(&["queue", "kind"]), what));
+        let message = "the worker cannot read an in-memory queue\nhint: remove this key to use the embedded queue";
+        found.add(Problem::error(KeyPath::new(&["queue", "kind"]), message));
     }
     if sections.dead_letters().is_some() && !settings.backend.queue.is_remote() {
-        let what =
+        let message =
             "this key is ignored, because the dead letters of the embedded queue are always parked";
         found.add(Problem::warning(
             KeyPath::new(&["worker", "dead_letters"]),
-            what,
+            message,
         ));
     }
     found.add_all(unsearchable(&settings.sources, sections).collect());
@@ -261,8 +261,12 @@ fn access_key(
     secret: &SecretRef,
     environment: &impl Environment,
 ) -> Result<AccessKey, Problem> {
-    let error =
-        |what: String| Problem::error(KeyPath::new(&["queue", "listen", "access_keys", id]), what);
+    let error = |message: String| {
+        Problem::error(
+            KeyPath::new(&["queue", "listen", "access_keys", id]),
+            message,
+        )
+    };
     let value = secret.read(environment).map_err(error)?.verbatim();
     let text =
         str::from_utf8(value.expose()).map_err(|_| error(format!("{secret} is not UTF-8 text")))?;

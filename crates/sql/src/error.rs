@@ -22,7 +22,7 @@ pub enum SqlError {
 }
 
 impl SqlError {
-    pub(crate) fn unanswered(message: String) -> Self {
+    pub(crate) fn no_response(message: String) -> Self {
         Self::Postgres {
             message,
             code: None,
@@ -38,14 +38,14 @@ impl SqlError {
 impl From<tokio_postgres::Error> for SqlError {
     fn from(error: tokio_postgres::Error) -> Self {
         let message = match error.as_db_error() {
-            Some(said) if said.code() == &SqlState::INSUFFICIENT_PRIVILEGE => format!(
+            Some(output) if output.code() == &SqlState::INSUFFICIENT_PRIVILEGE => format!(
                 "PostgreSQL: {}\nhint: the role must own the store's schema, or be allowed to create it",
-                said.message()
+                output.message()
             ),
-            Some(said) => format!(
+            Some(output) => format!(
                 "PostgreSQL: {} (SQLSTATE {})",
-                said.message(),
-                said.code().code()
+                output.message(),
+                output.code().code()
             ),
             None => format!("PostgreSQL: {error}"),
         };

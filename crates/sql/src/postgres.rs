@@ -62,9 +62,9 @@ fn scalar(value: &Value) -> Parameter<'_> {
 pub fn arrays(rows: &[Row]) -> Result<Vec<Parameter<'_>>> {
     fn array<'a, T: ToSql + Sync + 'a>(
         values: impl Iterator<Item = Result<T>>,
-        of: Type,
+        sql_type: Type,
     ) -> Result<Parameter<'a>> {
-        Ok((Box::new(values.collect::<Result<Vec<_>>>()?), of))
+        Ok((Box::new(values.collect::<Result<Vec<_>>>()?), sql_type))
     }
     let first = rows.first().map_or(&[][..], |row| &row.0);
     let columns = first.iter().enumerate().map(|(column, value)| match value {
@@ -95,9 +95,9 @@ impl PostgresConnection {
     /// Connects. `timeout` applies to each call.
     pub fn open(connect: &Connect, timeout: Duration) -> Result<Self> {
         let runtime = Builder::new_current_thread().enable_all().build();
-        let runtime = runtime.map_err(|error| SqlError::unanswered(error.to_string()))?;
+        let runtime = runtime.map_err(|error| SqlError::no_response(error.to_string()))?;
         let runtime = BackgroundRuntime(Some(runtime));
-        let client = runtime.block_on(connect()).map_err(SqlError::unanswered)?;
+        let client = runtime.block_on(connect()).map_err(SqlError::no_response)?;
         Ok(Self {
             client,
             runtime,
@@ -114,7 +114,8 @@ impl PostgresConnection {
         let result = self
             .runtime
             .block_on(async { tokio::time::timeout(limit, work).await });
-        let late = |_| SqlError::unanswered(format!("PostgreSQL did not respond within {limit:?}"));
+        let late =
+            |_| SqlError::no_response(format!("PostgreSQL did not respond within {limit:?}"));
         Ok(result.map_err(late)??)
     }
 
@@ -142,7 +143,7 @@ impl PostgresConnection {
         let all = statements.iter().map(async |(sql, parameters)| {
             let parameters: Vec<_> = parameters
                 .iter()
-                .map(|(value, of)| (&**value, of.clone()))
+                .map(|(value, sql_type)| (&**value, sql_type.clone()))
                 .collect();
             self.client.query_typed(sql, &parameters).await
         });
@@ -173,7 +174,7 @@ impl PostgresConnection {
             (SELECT has_schema_privilege(oid, 'CREATE') FROM pg_namespace WHERE nspname = $1),
             has_database_privilege(current_database(), 'CREATE'))";
         if self.query(sql.into(), &[schema.into()])?.is_empty() {
-            Err(SqlError::unanswered(format!(
+            Err(SqlError::no_response(format!(
                 "the role cannot create tables in the schema `{schema}`\nhint: CREATE SCHEMA {schema} AUTHORIZATION ROLE_NAME"
             )))
         } else {

@@ -118,8 +118,8 @@ impl Telemetry {
     /// Records the age of the oldest message in an embedded queue and, if given, the number of dead letters.
     pub fn queue_state(&self, queue: &'static str, oldest: Duration, dead_letters: Option<u64>) {
         let oldest = i64::try_from(oldest.as_secs()).unwrap_or(i64::MAX);
-        let of = QueueLabels { queue };
-        self.consumers.oldest.get_or_create(&of).set(oldest);
+        let labels = QueueLabels { queue };
+        self.consumers.oldest.get_or_create(&labels).set(oldest);
         if let Some(dead_letters) = dead_letters {
             let dead_letters = i64::try_from(dead_letters).unwrap_or(i64::MAX);
             self.consumers.dead.set(dead_letters);

@@ -42,7 +42,7 @@ pub use source::{SourceMetrics, unstable_ids_of};
 
 /// Responses that take longer than this are counted as slow. If more than 1% are slow, the 99th percentile is above
 /// this value. That allows a latency alarm in monitoring systems that cannot alarm on histograms.
-const SLOW: Duration = Duration::from_secs(1);
+const SLOW_RESPONSE_THRESHOLD: Duration = Duration::from_secs(1);
 
 /// All of the gateway's metrics, and the rate limiters of its log.
 pub struct Telemetry {
@@ -56,8 +56,8 @@ pub struct Telemetry {
     reloads: Family<ResultLabels, Counter>,
     backups: Family<ResultLabels, Counter>,
     reload_refused: Gauge,
-    refresh_troubles: Gauge,
-    slow_answers: Counter,
+    refresh_problems: Gauge,
+    slow_responses: Counter,
     same_id: Family<SourceLabels, Counter>,
     unclaimed: Family<SourceLabels, Counter>,
     redelivered: Family<SourceLabels, Counter>,
@@ -157,8 +157,8 @@ impl Telemetry {
     }
 
     /// Records by how much the claim TTL is too short for the queue's retention.
-    pub fn claim_ttl_missing(&self, lacks: Duration) {
-        let seconds = i64::try_from(lacks.as_secs()).unwrap_or(i64::MAX);
+    pub fn claim_ttl_missing(&self, shortfall: Duration) {
+        let seconds = i64::try_from(shortfall.as_secs()).unwrap_or(i64::MAX);
         self.ttl_missing.set(seconds);
     }
 
@@ -180,7 +180,7 @@ impl Telemetry {
             steps: Default::default(),
             all_steps: self.source_steps.clone(),
             lines: Arc::clone(&self.lines),
-            refusals: RejectionLimiters::of(&self.lines),
+            rejections: RejectionLimiters::new(&self.lines),
             tenant: tenant.to_string(),
             source: source.to_string(),
         };
@@ -209,13 +209,13 @@ impl Telemetry {
     }
 
     /// Logs a summary of delivery outcomes once a minute. Never returns.
-    pub async fn sum_up(&self) {
-        log_limit::sum_up(&self.lines).await;
+    pub async fn summarize(&self) {
+        log_limit::summarize(&self.lines).await;
     }
 
     /// Creates a separate rate limiter for log lines that other components write about unauthenticated deliveries.
-    pub fn place(&self) -> LogLimiter {
-        LogLimiter::of(&self.lines)
+    pub fn log_limiter(&self) -> LogLimiter {
+        LogLimiter::new(&self.lines)
     }
 
     /// Counts a connection that was closed before it sent a valid request. Returns a permit if a log line may be
@@ -225,13 +225,13 @@ impl Telemetry {
     }
 
     /// Records the duration of one processing step of the current delivery, also in its trace.
-    pub fn step(&self, source: &SourceMetrics, step: Step, took: Duration) {
-        self.steps[step as usize].observe(took.as_secs_f64());
-        source.step(step, took);
+    pub fn step(&self, source: &SourceMetrics, step: Step, elapsed: Duration) {
+        self.steps[step as usize].observe(elapsed.as_secs_f64());
+        source.step(step, elapsed);
         if hookgate_trace::is_on()
-            && let Some(trace) = LogContext::current_delivery().and_then(Trace::of)
+            && let Some(trace) = LogContext::current_delivery().and_then(Trace::for_delivery)
         {
-            trace.step(step.name(), took);
+            trace.step(step.name(), elapsed);
         }
     }
 
@@ -281,17 +281,17 @@ impl Telemetry {
     }
 
     /// Counts a response as slow if it took more than one second from the arrival of the request headers.
-    pub fn answered(&self, took: Duration) {
-        if took > SLOW {
-            self.slow_answers.inc();
+    pub fn record_response_time(&self, elapsed: Duration) {
+        if elapsed > SLOW_RESPONSE_THRESHOLD {
+            self.slow_responses.inc();
         }
     }
 
-    /// Counts a reload of the configuration and plugins. `taken` is true if the reload was applied.
-    pub fn reloaded(&self, taken: bool) {
-        let result = if taken { "taken" } else { "refused" };
+    /// Counts a reload of the configuration and plugins. `is_applied` is true if the reload was applied.
+    pub fn reloaded(&self, is_applied: bool) {
+        let result = if is_applied { "taken" } else { "refused" };
         self.reloads.get_or_create(&ResultLabels { result }).inc();
-        self.reload_refused.set(i64::from(!taken));
+        self.reload_refused.set(i64::from(!is_applied));
     }
 
     /// Counts a backup that the admin listener started to send. `is_sent` is true if it was sent completely.
@@ -301,18 +301,18 @@ impl Telemetry {
     }
 
     /// Records the number of current problems with refreshing the configuration or secrets from AWS.
-    pub fn refresh_troubles(&self, count: usize) {
-        self.refresh_troubles
+    pub fn refresh_problems(&self, count: usize) {
+        self.refresh_problems
             .set(i64::try_from(count).unwrap_or(i64::MAX));
     }
 
-    /// Counts a delivery that was verified with the value at index `place` of the named secret.
-    pub fn key_matched(&self, source: &SourceMetrics, secret: &str, place: usize) {
+    /// Counts a delivery that was verified with the value at index `index` of the named secret.
+    pub fn key_matched(&self, source: &SourceMetrics, secret: &str, index: usize) {
         let labels = KeyLabels {
             tenant: source.tenant.clone(),
             source: source.source.clone(),
             secret: secret.to_owned(),
-            place: place as u64,
+            place: index as u64,
         };
         self.keys.get_or_create(&labels).inc();
     }

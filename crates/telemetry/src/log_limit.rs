@@ -20,10 +20,10 @@ const LOG_TARGET: &str = "hookgate::telemetry::lines";
 
 /// The lines per second and the burst size for one source and rejection kind. This is enough to debug a misconfigured
 /// provider.
-const OF_ONE: Quota = quota(1, 10);
+const LIMITER_QUOTA: Quota = quota(1, 10);
 /// The lines per second and the burst size for all sources together. The first line per minute of each source and kind
 /// is charged to a separate quota of the same size, so that a flood across many sources cannot hide a new problem.
-const OF_ALL: Quota = quota(10, 100);
+const GLOBAL_QUOTA: Quota = quota(10, 100);
 
 /// The interval between summary lines.
 const MINUTE: Duration = Duration::from_secs(60);
@@ -44,7 +44,7 @@ pub(super) struct LogBudget {
     firsts: DefaultDirectRateLimiter,
     others: DefaultDirectRateLimiter,
     outcomes: [AtomicU64; OutcomeLabel::ALL.len()],
-    refusals: Mutex<BTreeMap<&'static str, u64>>,
+    rejections: Mutex<BTreeMap<&'static str, u64>>,
     unroutable: AtomicU64,
     left_out: AtomicU64,
 }
@@ -52,10 +52,10 @@ pub(super) struct LogBudget {
 impl Default for LogBudget {
     fn default() -> Self {
         Self {
-            firsts: RateLimiter::direct(OF_ALL),
-            others: RateLimiter::direct(OF_ALL),
+            firsts: RateLimiter::direct(GLOBAL_QUOTA),
+            others: RateLimiter::direct(GLOBAL_QUOTA),
             outcomes: Default::default(),
-            refusals: Mutex::default(),
+            rejections: Mutex::default(),
             unroutable: AtomicU64::new(0),
             left_out: AtomicU64::new(0),
         }
@@ -63,7 +63,7 @@ impl Default for LogBudget {
 }
 
 impl LogBudget {
-    pub(super) fn ended(&self, outcome: OutcomeLabel) {
+    pub(super) fn record_outcome(&self, outcome: OutcomeLabel) {
         self.outcomes[outcome as usize].fetch_add(1, Relaxed);
     }
 
@@ -72,7 +72,7 @@ impl LogBudget {
     }
 
     /// Returns a summary of the counts since the last call, and resets them. Returns `None` if all counts are zero.
-    pub(super) fn sum_up(&self) -> Option<String> {
+    pub(super) fn summarize(&self) -> Option<String> {
         let outcomes = OutcomeLabel::ALL.map(|outcome| {
             let count = self.outcomes[outcome as usize].swap(0, Relaxed);
             (count, outcome.name())
@@ -82,15 +82,15 @@ impl LogBudget {
             (self.left_out.swap(0, Relaxed), "lines left out"),
         ];
         let mut text = String::new();
-        for (count, what) in outcomes.into_iter().chain(others) {
+        for (count, label) in outcomes.into_iter().chain(others) {
             if count > 0 {
                 let separator = if text.is_empty() { "" } else { ", " };
-                let _ = write!(text, "{separator}{count} {what}");
+                let _ = write!(text, "{separator}{count} {label}");
             }
         }
-        let refusals = std::mem::take(&mut *lock(&self.refusals));
-        for (place, (kind, count)) in refusals.into_iter().enumerate() {
-            let separator = match place {
+        let rejections = std::mem::take(&mut *lock(&self.rejections));
+        for (index, (kind, count)) in rejections.into_iter().enumerate() {
+            let separator = match index {
                 0 if text.is_empty() => "refused as: ",
                 0 => "; refused as: ",
                 _ => ", ",
@@ -117,9 +117,9 @@ impl fmt::Debug for LogLimiter {
 }
 
 impl LogLimiter {
-    pub(super) fn of(lines: &Arc<LogBudget>) -> Self {
+    pub(super) fn new(lines: &Arc<LogBudget>) -> Self {
         Self {
-            rate: RateLimiter::direct(OF_ONE),
+            rate: RateLimiter::direct(LIMITER_QUOTA),
             first: RateLimiter::direct(Quota::per_minute(NonZeroU32::MIN)),
             left_out: AtomicU64::new(0),
             lines: Arc::clone(lines),
@@ -138,7 +138,7 @@ impl LogLimiter {
         }
         let left_out = self.left_out.swap(0, Relaxed);
         Some(LogPermit {
-            left_out: (left_out > 0).then_some(left_out),
+            suppressed: (left_out > 0).then_some(left_out),
         })
     }
 }
@@ -152,40 +152,40 @@ impl LogRateLimit for LogLimiter {
 /// One [`LogLimiter`] per rejection kind, for one source or for rejections without a source. Each limiter is created on
 /// first use.
 pub(super) struct RejectionLimiters {
-    places: Mutex<Vec<(&'static str, LogLimiter)>>,
+    limiters: Mutex<Vec<(&'static str, LogLimiter)>>,
     lines: Arc<LogBudget>,
 }
 
 impl RejectionLimiters {
-    pub(super) fn of(lines: &Arc<LogBudget>) -> Self {
+    pub(super) fn new(lines: &Arc<LogBudget>) -> Self {
         Self {
-            places: Mutex::default(),
+            limiters: Mutex::default(),
             lines: Arc::clone(lines),
         }
     }
 
     /// Counts a rejection for the summary line. Returns a permit if the rejection may also be logged individually.
     pub(super) fn line(&self, kind: &'static str) -> Option<LogPermit> {
-        *lock(&self.lines.refusals).entry(kind).or_default() += 1;
-        let mut places = lock(&self.places);
-        let known = places.iter().position(|(known, _)| *known == kind);
+        *lock(&self.lines.rejections).entry(kind).or_default() += 1;
+        let mut limiters = lock(&self.limiters);
+        let known = limiters.iter().position(|(known, _)| *known == kind);
         let at = known.unwrap_or_else(|| {
-            places.push((kind, LogLimiter::of(&self.lines)));
-            places.len() - 1
+            limiters.push((kind, LogLimiter::new(&self.lines)));
+            limiters.len() - 1
         });
-        places[at].1.line()
+        limiters[at].1.line()
     }
 }
 
 /// Logs a summary line after each minute in which anything was counted. Never returns.
-pub(super) async fn sum_up(lines: &LogBudget) {
+pub(super) async fn summarize(lines: &LogBudget) {
     let mut minutes = tokio::time::interval(MINUTE);
     minutes.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     // The first tick completes immediately.
     minutes.tick().await;
     loop {
         minutes.tick().await;
-        if let Some(sum) = lines.sum_up() {
+        if let Some(sum) = lines.summarize() {
             tracing::info!(target: LOG_TARGET, "in the last minute: {sum}");
         }
     }
@@ -213,20 +213,20 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn each_minute_in_which_anything_came_leaves_one_line() {
+    async fn each_minute_with_traffic_logs_one_line() {
         let log = Log::default();
         let writer = log.clone();
         let subscriber = tracing_subscriber::fmt().with_writer(move || writer.clone());
         let _guard = tracing::subscriber::set_default(subscriber.with_ansi(false).finish());
         let lines = LogBudget::default();
         let minutes = async {
-            lines.ended(OutcomeLabel::Accepted);
+            lines.record_outcome(OutcomeLabel::Accepted);
             tokio::time::sleep(MINUTE * 5 / 2).await;
-            lines.ended(OutcomeLabel::Rejected);
+            lines.record_outcome(OutcomeLabel::Rejected);
             tokio::time::sleep(MINUTE).await;
         };
         tokio::select! {
-            () = sum_up(&lines) => {}
+            () = summarize(&lines) => {}
             () = minutes => {}
         }
         let log = String::from_utf8(log.0.lock().unwrap().clone()).unwrap();
@@ -243,51 +243,51 @@ mod tests {
     }
 
     #[test]
-    fn a_flood_leaves_few_lines_and_the_next_tells_how_many_were_left_out() {
+    fn a_flood_leaves_few_lines_and_the_next_reports_how_many_were_left_out() {
         let lines = Arc::new(LogBudget::default());
-        let place = LogLimiter::of(&lines);
-        let written = (0..10_000).filter(|_| place.line().is_some()).count();
+        let limiter = LogLimiter::new(&lines);
+        let written = (0..10_000).filter(|_| limiter.line().is_some()).count();
         assert!((10..20).contains(&written), "{written} lines");
-        let left_out = place.left_out.load(Relaxed);
+        let left_out = limiter.left_out.load(Relaxed);
         assert_eq!(left_out, 10_000 - written as u64);
-        let places: Vec<_> = (0..100).map(|_| LogLimiter::of(&lines)).collect();
-        let mut of_all = 0;
-        for place in &places {
-            of_all += (0..100).filter(|_| place.line().is_some()).count();
+        let limiters: Vec<_> = (0..100).map(|_| LogLimiter::new(&lines)).collect();
+        let mut total = 0;
+        for limiter in &limiters {
+            total += (0..100).filter(|_| limiter.line().is_some()).count();
         }
-        assert!((150..300).contains(&of_all), "{of_all} lines of all");
+        assert!((150..300).contains(&total), "{total} lines of all");
     }
 
     #[test]
     fn a_flood_hides_neither_another_kind_nor_another_source() {
         let lines = Arc::new(LogBudget::default());
-        let flooded: Vec<_> = (0..50).map(|_| RejectionLimiters::of(&lines)).collect();
+        let flooded: Vec<_> = (0..50).map(|_| RejectionLimiters::new(&lines)).collect();
         for source in &flooded {
             let written = (0..100).filter_map(|_| source.line("bad-signature"));
             assert!((1..20).contains(&written.count()));
         }
-        let news = Some(LogPermit { left_out: None });
+        let news = Some(LogPermit { suppressed: None });
         assert_eq!(flooded[0].line("stale"), news);
-        assert_eq!(RejectionLimiters::of(&lines).line("bad-signature"), news);
-        let sum = lines.sum_up().unwrap();
+        assert_eq!(RejectionLimiters::new(&lines).line("bad-signature"), news);
+        let sum = lines.summarize().unwrap();
         assert!(
             sum.ends_with(" lines left out; refused as: 5001 bad-signature, 1 stale"),
             "{sum}"
         );
-        assert_eq!(lines.sum_up(), None);
+        assert_eq!(lines.summarize(), None);
     }
 
     #[test]
-    fn a_minute_is_summed_up_and_forgotten() {
+    fn a_minute_is_summarized_and_forgotten() {
         let lines = LogBudget::default();
-        assert_eq!(lines.sum_up(), None);
+        assert_eq!(lines.summarize(), None);
         for _ in 0..3 {
-            lines.ended(OutcomeLabel::Accepted);
+            lines.record_outcome(OutcomeLabel::Accepted);
         }
-        lines.ended(OutcomeLabel::Duplicate);
+        lines.record_outcome(OutcomeLabel::Duplicate);
         lines.unroutable();
         let sum = "3 accepted, 1 duplicate, 1 to unknown sources";
-        assert_eq!(lines.sum_up().as_deref(), Some(sum));
-        assert_eq!(lines.sum_up(), None);
+        assert_eq!(lines.summarize().as_deref(), Some(sum));
+        assert_eq!(lines.summarize(), None);
     }
 }

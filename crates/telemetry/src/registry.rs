@@ -38,8 +38,8 @@ impl Default for Telemetry {
             reloads: Family::default(),
             backups: Family::default(),
             reload_refused: Gauge::default(),
-            refresh_troubles: Gauge::default(),
-            slow_answers: Counter::default(),
+            refresh_problems: Gauge::default(),
+            slow_responses: Counter::default(),
             same_id: Family::default(),
             unclaimed: Family::default(),
             redelivered: Family::default(),
@@ -73,9 +73,9 @@ impl Default for Telemetry {
             control: ControlMetrics::default(),
             certificates: super::certificates::CertificateMetrics::default(),
             payloads: super::payloads::PayloadMetrics::default(),
-            unroutable_lines: LogLimiter::of(&lines),
-            connection_lines: RejectionLimiters::of(&lines),
-            key_lines: LogLimiter::of(&lines),
+            unroutable_lines: LogLimiter::new(&lines),
+            connection_lines: RejectionLimiters::new(&lines),
+            key_lines: LogLimiter::new(&lines),
             lines,
         };
         all.registry.register_with_unit(
@@ -102,17 +102,17 @@ impl Default for Telemetry {
 
 impl Telemetry {
     fn register_source_steps(&mut self) {
-        let of_sources = self.source_steps.clone();
+        let source_steps = self.source_steps.clone();
         self.registry.register(
             "source_steps",
             "Number of times that each processing step ran, by source",
-            of_sources.count,
+            source_steps.count,
         );
         self.registry.register_with_unit(
             "source_step",
             "Total time spent in each processing step, by source",
             Unit::Seconds,
-            of_sources.seconds,
+            source_steps.seconds,
         );
     }
 
@@ -131,7 +131,7 @@ impl Telemetry {
         to.register(
             "refresh_troubles",
             "Current problems with refreshing the configuration from S3 or secrets from AWS. `/readyz` lists them",
-            self.refresh_troubles.clone(),
+            self.refresh_problems.clone(),
         );
     }
 
@@ -165,7 +165,7 @@ impl Telemetry {
         to.register(
             "slow_answers",
             "Deliveries whose response took more than one second, measured from the arrival of the request headers",
-            self.slow_answers.clone(),
+            self.slow_responses.clone(),
         );
         to.register(
             "same_id_other_body",

@@ -33,7 +33,7 @@ pub struct SourceMetrics {
     pub(super) steps: [OnceLock<(Counter, Counter<f64, AtomicU64>)>; Step::ALL.len()],
     pub(super) all_steps: SourceSteps,
     pub(super) lines: Arc<LogBudget>,
-    pub(super) refusals: RejectionLimiters,
+    pub(super) rejections: RejectionLimiters,
     pub(super) tenant: String,
     pub(super) source: String,
 }
@@ -65,7 +65,7 @@ impl SourceMetrics {
         })
     }
 
-    pub(super) fn step(&self, step: Step, took: Duration) {
+    pub(super) fn step(&self, step: Step, elapsed: Duration) {
         let (count, seconds) = self.steps[step as usize].get_or_init(|| {
             let labels = SourceStepLabels {
                 tenant: self.tenant.clone(),
@@ -76,13 +76,13 @@ impl SourceMetrics {
             (count, self.all_steps.seconds.get_or_create_owned(&labels))
         });
         count.inc();
-        seconds.inc_by(took.as_secs_f64());
+        seconds.inc_by(elapsed.as_secs_f64());
     }
 
     /// Counts a finished delivery by its outcome.
-    pub fn ended(&self, outcome: OutcomeLabel) {
+    pub fn record_outcome(&self, outcome: OutcomeLabel) {
         self.counters()[outcome as usize].inc();
-        self.lines.ended(outcome);
+        self.lines.record_outcome(outcome);
     }
 
     /// Returns the number of deliveries that ended with this outcome.
@@ -98,7 +98,7 @@ impl SourceMetrics {
 
     /// Counts a rejection of this kind for the log's summary line. Returns a permit if the rejection may also be logged
     /// individually.
-    pub fn refused(&self, kind: &'static str) -> Option<LogPermit> {
-        self.refusals.line(kind)
+    pub fn record_rejection(&self, kind: &'static str) -> Option<LogPermit> {
+        self.rejections.line(kind)
     }
 }

@@ -17,7 +17,7 @@ fn used() -> Telemetry {
     let telemetry = Telemetry::default();
     let name = |name| Name::new(name).unwrap();
     let source = telemetry.source(&name("t"), &name("s"));
-    source.ended(OutcomeLabel::Accepted);
+    source.record_outcome(OutcomeLabel::Accepted);
     telemetry.step(&source, Step::Accept, Duration::from_millis(5));
     telemetry.rejected(&source, "stale");
     telemetry.plugin_fault("p", "fuel");
@@ -71,7 +71,7 @@ fn metrics(text: &str) -> Vec<Metric> {
 }
 
 #[test]
-fn the_list_of_metrics_in_the_docs_is_the_codes() {
+fn the_documented_metrics_match_the_code() {
     let mut page = String::from(
         "# Metrics\n\n\
          <!-- Generated from the help texts in crates/telemetry/src/. After changing them, run:\n     \
@@ -132,11 +132,11 @@ fn a_sources_unstable_ids_are_found_again() {
 }
 
 #[test]
-fn an_answer_is_slow_above_a_second() {
+fn a_response_is_slow_above_a_second() {
     let telemetry = Telemetry::default();
-    telemetry.answered(Duration::from_secs(1));
+    telemetry.record_response_time(Duration::from_secs(1));
     assert!(telemetry.encode().contains("hookgate_slow_answers_total 0"));
-    telemetry.answered(Duration::from_millis(1001));
+    telemetry.record_response_time(Duration::from_millis(1001));
     assert!(telemetry.encode().contains("hookgate_slow_answers_total 1"));
 }
 
@@ -150,7 +150,7 @@ fn a_hidden_idle_source_gets_all_outcomes_with_its_first_delivery() {
     assert_eq!(source.count(OutcomeLabel::Accepted), 0);
     assert_eq!(series(), 0);
 
-    source.ended(OutcomeLabel::Accepted);
+    source.record_outcome(OutcomeLabel::Accepted);
     assert_eq!(series(), OutcomeLabel::ALL.len());
     let reloaded = telemetry.source(&name("t"), &name("s"));
     assert_eq!(reloaded.count(OutcomeLabel::Accepted), 1);

@@ -76,7 +76,7 @@ pub fn unescape(text: &[u8]) -> Vec<u8> {
 
 impl Charset {
     /// Returns the charset that a byte order mark, the content type, a form's field or an XML declaration names, or UTF-8.
-    pub fn of(content_type: &str, body: &[u8]) -> Self {
+    pub fn detect(content_type: &str, body: &[u8]) -> Self {
         let declared = Encoding::for_bom(body)
             .map(|(encoding, _)| encoding)
             .or_else(|| in_content_type(content_type));
@@ -162,7 +162,7 @@ fn url_encode(fields: impl Iterator<Item = (impl AsRef<str>, impl AsRef<str>)>) 
 
 /// Converts a body to UTF-8. Returns `None` if it needs no conversion.
 pub fn to_utf8(content_type: &str, body: &[u8]) -> Option<Vec<u8>> {
-    let charset = Charset::of(content_type, body);
+    let charset = Charset::detect(content_type, body);
     if charset.0 == UTF_8 {
         None
     } else if is_form(content_type, body) {
@@ -224,14 +224,14 @@ mod tests {
                 Some(expected.into()),
                 "{expected}"
             );
-            let charset = Charset::of(content_type, body);
+            let charset = Charset::detect(content_type, body);
             assert_eq!(charset.encode(charset.decode(body).into()), body);
         }
     }
 
     #[test]
     fn a_name_in_undeclared_latin_1_is_recognized() {
-        let charset = Charset::of(FORM, b"tel%E9fono=1");
+        let charset = Charset::detect(FORM, b"tel%E9fono=1");
         assert_eq!(charset.decode_field(b"tel%E9fono"), "teléfono");
     }
 

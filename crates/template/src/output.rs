@@ -214,12 +214,12 @@ impl Drop for EscapingWriter {
 impl io::Write for EscapingWriter {
     /// Unlike the default implementation, this also handles an empty value.
     fn write_all(&mut self, bytes: &[u8]) -> io::Result<()> {
-        let has_room = self.text.len() + bytes.len() <= self.limit;
-        if has_room {
+        let has_capacity = self.text.len() + bytes.len() <= self.limit;
+        if has_capacity {
             let text = std::str::from_utf8(bytes).map_err(io::Error::other)?;
             self.append(PIECE.get(), text).map_err(io::Error::other)?;
         }
-        if has_room && self.text.len() <= self.limit {
+        if has_capacity && self.text.len() <= self.limit {
             Ok(())
         } else {
             Err(io::Error::other(json::too_large(self.limit)))

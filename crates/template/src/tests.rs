@@ -122,7 +122,7 @@ fn bodies_are_read_by_their_content() {
 }
 
 #[test]
-fn the_last_of_equal_names_counts_in_small_and_large_objects() {
+fn the_last_duplicate_key_wins_in_small_and_large_objects() {
     for count in [1, 200] {
         let body = format!(r#"{{{}"\u0061":2,"b":{{ }}}}"#, r#""a":1,"#.repeat(count));
         let output = render(
@@ -161,7 +161,7 @@ fn numbers_keep_every_digit() {
 }
 
 #[test]
-fn values_are_escaped_for_their_place() {
+fn values_are_escaped_for_their_context() {
     for (format, source, expected) in [
         (
             Format::Json,

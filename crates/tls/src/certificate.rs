@@ -44,14 +44,14 @@ fn shown(at: &SecretRef) -> String {
 fn read_pem<T>(
     at: &SecretRef,
     from: &impl Environment,
-    what: &str,
+    label: &str,
     parse: fn(&[u8]) -> Result<T, PemError>,
 ) -> Result<T, String> {
     parse(at.read(from)?.expose()).map_err(|error| match error {
         PemError::NoItemsFound => format!(
-            "{} contains no {what}\nhint: use PEM format: -----BEGIN {}-----",
+            "{} contains no {label}\nhint: use PEM format: -----BEGIN {}-----",
             shown(at),
-            what.to_uppercase()
+            label.to_uppercase()
         ),
         PemError::MissingSectionEnd { .. } => {
             format!("{} is incomplete: a PEM section has no end", shown(at))

@@ -112,17 +112,17 @@ impl ClientCertificateRule {
     }
 
     fn verify(&self, chain: &[CertificateDer<'_>], now: u64) -> Result<(), String> {
-        let (own, intermediates) = chain
+        let (leaf, intermediates) = chain
             .split_first()
             .ok_or("the sender presented no client certificate")?;
-        let parsed = x509_parser::parse_x509_certificate(own)
+        let parsed = x509_parser::parse_x509_certificate(leaf)
             .ok()
-            .filter(|_| is_supported(own));
+            .filter(|_| is_supported(leaf));
         let (_, parsed) = parsed.ok_or(
             "the client certificate is not of version 3, or has an unknown critical extension",
         )?;
         match self.authority.verify_client_cert(
-            own,
+            leaf,
             intermediates,
             UnixTime::since_unix_epoch(Duration::from_secs(now)),
         ) {
@@ -184,7 +184,7 @@ pub struct ClientChain {
 
 impl ClientChain {
     /// Copies the certificates of a connection that has completed its handshake.
-    pub fn of(connection: &rustls::ServerConnection) -> Self {
+    pub fn from_connection(connection: &rustls::ServerConnection) -> Self {
         Self {
             chain: connection
                 .peer_certificates()

@@ -66,9 +66,9 @@ impl ResolvesServerCert for CertificateSet {
         };
         let wildcard = || {
             let (_, parent) = name.split_once('.')?;
-            find(&|own| own.strip_prefix("*.") == Some(parent))
+            find(&|certificate_name| certificate_name.strip_prefix("*.") == Some(parent))
         };
-        let chosen = find(&|own| own == name)
+        let chosen = find(&|certificate_name| certificate_name == name)
             .or_else(wildcard)
             .or(configured.first())
             .or(automatic.as_deref());
@@ -82,7 +82,7 @@ pub struct ListenerTls {
     pub(super) certificates: Arc<CertificateSet>,
     anonymous: TlsAcceptor,
     /// Asks for a client certificate. It has its own session cache, because a resumed session is not asked again.
-    asking: TlsAcceptor,
+    client_auth_acceptor: TlsAcceptor,
 }
 
 impl Default for ListenerTls {
@@ -99,7 +99,7 @@ impl Default for ListenerTls {
         };
         Self {
             anonymous: acceptor(Arc::new(NoClientAuth)),
-            asking: acceptor(Arc::new(DeferredVerifier::default())),
+            client_auth_acceptor: acceptor(Arc::new(DeferredVerifier::default())),
             certificates,
         }
     }
@@ -118,7 +118,7 @@ impl ListenerTls {
         asks_for_certificate: bool,
     ) -> io::Result<Option<Box<TlsStream<TcpStream>>>> {
         let acceptor = if asks_for_certificate {
-            &self.asking
+            &self.client_auth_acceptor
         } else {
             &self.anonymous
         };

@@ -128,7 +128,7 @@ impl CollectorClient {
     fn report_failure(&self, error: &str) {
         METRICS.failures.inc();
         if let Some(line) = self.outage.failed("export") {
-            tracing::warn!(target: LOG_TARGET, error, left_out = line.left_out, "spans cannot be exported");
+            tracing::warn!(target: LOG_TARGET, error, left_out = line.suppressed, "spans cannot be exported");
         }
     }
 }

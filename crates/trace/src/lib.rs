@@ -2,7 +2,7 @@
 //!
 //! A trace's id is the delivery's id, from which the root span's id and the sampling decision also follow. So any step in any
 //! process can add a span knowing only that id, and a sender has no influence on sampling. Until [`start`] has turned tracing
-//! on, [`Trace::of`] costs one atomic load.
+//! on, [`Trace::for_delivery`] costs one atomic load.
 
 mod export;
 mod settings;

@@ -160,8 +160,9 @@ fn client_config(variables: Variables<'_>) -> Result<ClientConfig, String> {
         |path| pem::private_key(&std::fs::read(path).ok()?).ok(),
     )?;
     let builder = tls::client_builder().with_root_certificates(
-        certificates("CERTIFICATE")?
-            .map_or_else(tls::shared_system_roots, |own| tls::roots(own).into()),
+        certificates("CERTIFICATE")?.map_or_else(tls::shared_system_roots, |custom_roots| {
+            tls::roots(custom_roots).into()
+        }),
     );
     match (certificates("CLIENT_CERTIFICATE")?, key) {
         (None, None) => Ok(builder.with_no_client_auth()),

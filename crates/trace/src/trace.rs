@@ -20,7 +20,7 @@ pub struct Trace {
 impl Trace {
     /// Returns a delivery's trace in the gateway, or `None` if tracing is off.
     #[inline]
-    pub fn of(delivery: Uuid) -> Option<Self> {
+    pub fn for_delivery(delivery: Uuid) -> Option<Self> {
         Some(Self::sampled_by(TRACER.get()?.sampler, delivery))
     }
 

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use hookgate_delivery::broker::{BATCH, BrokerError};
+use hookgate_delivery::broker::{BATCH_SIZE, BrokerError};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
 use tokio::time::sleep;
@@ -28,10 +28,10 @@ impl<T: Send + 'static> Batcher<T> {
         tokio::spawn(async move {
             let mut requests = JoinSet::new();
             let mut batch = Vec::new();
-            while calls.recv_many(&mut batch, BATCH).await > 0 {
+            while calls.recv_many(&mut batch, BATCH_SIZE).await > 0 {
                 let mut linger = std::pin::pin!(sleep(LINGER));
                 while requests.try_join_next().is_some() {}
-                while batch.len() < BATCH && !requests.is_empty() {
+                while batch.len() < BATCH_SIZE && !requests.is_empty() {
                     tokio::select! {
                         biased;
                         Some(call) = calls.recv() => batch.push(call),
@@ -40,10 +40,10 @@ impl<T: Send + 'static> Batcher<T> {
                     }
                 }
                 let (entries, callers): (Vec<_>, Vec<_>) = batch.drain(..).unzip();
-                let answers = send(entries);
+                let results = send(entries);
                 requests.spawn(async move {
-                    for (caller, answer) in callers.into_iter().zip(answers.await) {
-                        let _ = caller.send(answer);
+                    for (caller, result) in callers.into_iter().zip(results.await) {
+                        let _ = caller.send(result);
                     }
                 });
             }
@@ -53,9 +53,9 @@ impl<T: Send + 'static> Batcher<T> {
 
     /// Adds an entry to the next batch and waits for the entry's result.
     pub async fn call(&self, entry: T) -> EntryResult {
-        let (caller, answer) = oneshot::channel();
+        let (caller, receiver) = oneshot::channel();
         let _ = self.0.send((entry, caller));
-        answer
+        receiver
             .await
             .unwrap_or_else(|_| Err(BrokerError::Unavailable("no response".into())))
     }
@@ -69,22 +69,22 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn calls_share_requests_get_their_own_answers_and_a_lone_one_does_not_wait() {
+    async fn calls_are_batched_and_get_their_own_results_and_a_single_call_does_not_wait() {
         let batches = Batcher::start(|entries: Vec<u32>| async move {
             sleep(Duration::from_secs(1)).await;
-            let answer = |n| Err(BrokerError::Lost(format!("{n} of {}", entries.len())));
-            entries.iter().map(answer).collect()
+            let result = |n| Err(BrokerError::Lost(format!("{n} of {}", entries.len())));
+            entries.iter().map(result).collect()
         });
-        for (n, answer) in join_all((0..23).map(|n| batches.call(n)))
+        for (n, result) in join_all((0..23).map(|n| batches.call(n)))
             .await
             .into_iter()
             .enumerate()
         {
             let expected = format!(" {n} of {}", if n < 20 { 10 } else { 3 });
-            assert!(answer.unwrap_err().to_string().ends_with(&expected));
+            assert!(result.unwrap_err().to_string().ends_with(&expected));
         }
-        let began = Instant::now();
+        let started_at = Instant::now();
         batches.call(0).await.unwrap_err();
-        assert_eq!(began.elapsed(), Duration::from_secs(1));
+        assert_eq!(started_at.elapsed(), Duration::from_secs(1));
     }
 }

@@ -11,7 +11,7 @@ use hookgate_aws::AwsSettings;
 use hookgate_net::proxy::Proxy;
 
 /// The timeout for establishing a connection.
-const CONNECT: Duration = Duration::from_secs(10);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// An AWS access key. The `Debug` output omits the secret.
 #[derive(Clone)]
@@ -45,15 +45,15 @@ pub struct ClientSettings<'a> {
 impl ClientSettings<'_> {
     /// Builds the SDK configuration from these settings and the environment.
     pub async fn config(self) -> SdkConfig {
-        self.config_through(None).await
+        self.config_with_proxy(None).await
     }
 
     /// Like [`Self::config`], with `aws.proxy`.
     #[doc(hidden)]
-    pub async fn config_through(self, proxy: Option<Proxy>) -> SdkConfig {
+    pub async fn config_with_proxy(self, proxy: Option<Proxy>) -> SdkConfig {
         let timeouts = TimeoutConfig::builder()
             .operation_timeout(self.timeout)
-            .connect_timeout(CONNECT)
+            .connect_timeout(CONNECT_TIMEOUT)
             .build();
         let settings = AwsSettings {
             region: self.region.map(str::to_owned),
@@ -64,8 +64,9 @@ impl ClientSettings<'_> {
             .retry_config(self.retry)
             .timeout_config(timeouts);
         if let Some(key) = self.key {
-            let of = Credentials::new(key.id, key.secret.as_str(), None, None, "worker.toml");
-            loader = loader.credentials_provider(SharedCredentialsProvider::new(of));
+            let credentials =
+                Credentials::new(key.id, key.secret.as_str(), None, None, "worker.toml");
+            loader = loader.credentials_provider(SharedCredentialsProvider::new(credentials));
         }
         loader.load().await
     }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use hookgate_delivery::broker::MOST_HIDDEN;
+use hookgate_delivery::broker::MAX_VISIBILITY_TIMEOUT;
 
 use crate::sqs::{Redrive, Sqs};
 
@@ -24,7 +24,7 @@ pub async fn warn_of_early_dead_letters(queue: Sqs, max_age: Duration) {
 
 /// Returns the number of receives that an event needs in order to wait this long.
 fn receives(wait: Duration) -> u64 {
-    wait.as_secs().div_ceil(MOST_HIDDEN.as_secs()) + RESTARTS
+    wait.as_secs().div_ceil(MAX_VISIBILITY_TIMEOUT.as_secs()) + RESTARTS
 }
 
 /// Returns a warning if the queue's maximum receive count is too low for an event that waits for `retry.max_age` or for

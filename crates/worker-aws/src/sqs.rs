@@ -17,7 +17,7 @@ use aws_sdk_sqs::types::{
 use bytes::Bytes;
 use data_encoding::BASE64;
 use hookgate_aws::{CachingSigner, queue_region};
-use hookgate_delivery::broker::{BATCH, Broker, BrokerError, Pulled, Receipt};
+use hookgate_delivery::broker::{BATCH_SIZE, Broker, BrokerError, Pulled, Receipt};
 use hookgate_delivery::event::Event;
 use hookgate_delivery::outcome::chain;
 use hookgate_message::Message;
@@ -29,9 +29,9 @@ use crate::batch::{Batcher, EntryResult};
 use crate::client::{AccessKey, ClientSettings};
 
 /// The long polling time in seconds. This is the maximum that `ReceiveMessage` allows.
-const WAIT: i32 = 20;
+const LONG_POLL_SECONDS: i32 = 20;
 /// The time that a response may take in addition to the long polling time.
-const SILENCE: Duration = Duration::from_secs(10);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long the queue's retention period is cached.
 const RETENTION_TTL: Duration = Duration::from_mins(1);
 
@@ -126,10 +126,10 @@ pub struct Redrive {
 /// A client for one SQS FIFO queue.
 pub struct Sqs {
     deletions: Batcher<Receipt>,
-    hidings: Batcher<(Receipt, Duration)>,
+    visibility_changes: Batcher<(Receipt, Duration)>,
     /// Whether the last pull succeeded. While this is false, pulls do not use long polling, so that the worker learns
     /// immediately when it is ready.
-    answers: AtomicBool,
+    last_pull_succeeded: AtomicBool,
     /// Allows only one long poll at a time. SQS continues a long poll after the worker has exited, and increases the
     /// receive count of any messages that the poll returns.
     long_poll: Semaphore,
@@ -142,12 +142,12 @@ pub struct Sqs {
 impl Sqs {
     /// Creates a client. Without an access key, the client uses the default AWS credential chain.
     pub async fn new(settings: QueueSettings, key: Option<AccessKey>) -> Self {
-        Self::through(settings, key, None).await
+        Self::with_proxy(settings, key, None).await
     }
 
     /// Like [`Self::new`], with `aws.proxy`.
     #[doc(hidden)]
-    pub async fn through(
+    pub async fn with_proxy(
         settings: QueueSettings,
         key: Option<AccessKey>,
         proxy: Option<Proxy>,
@@ -156,21 +156,24 @@ impl Sqs {
             region: settings.region.as_deref(),
             endpoint: settings.endpoint.as_deref(),
             key,
-            timeout: Duration::from_secs(WAIT.unsigned_abs().into()) + SILENCE,
+            timeout: Duration::from_secs(LONG_POLL_SECONDS.unsigned_abs().into())
+                + RESPONSE_TIMEOUT,
             // The engine retries failed calls itself.
             retry: RetryConfig::disabled(),
         };
-        let client = Client::from_conf(settings.client_config(&calls.config_through(proxy).await));
+        let client =
+            Client::from_conf(settings.client_config(&calls.config_with_proxy(proxy).await));
         let sqs = client.clone();
         let url = settings.url.clone();
         let deletions = Batcher::start(move |entries| delete(sqs.clone(), url.clone(), entries));
         let sqs = client.clone();
         let url = settings.url.clone();
-        let hidings = Batcher::start(move |entries| hide(sqs.clone(), url.clone(), entries));
+        let visibility_changes =
+            Batcher::start(move |entries| change_visibility(sqs.clone(), url.clone(), entries));
         Self {
             deletions,
-            hidings,
-            answers: AtomicBool::new(false),
+            visibility_changes,
+            last_pull_succeeded: AtomicBool::new(false),
             long_poll: Semaphore::new(1),
             retention: Mutex::default(),
             client,
@@ -179,12 +182,15 @@ impl Sqs {
     }
 
     async fn attributes(&self) -> Result<HashMap<QueueAttributeName, String>, BrokerError> {
-        let asked = self
+        let request = self
             .client
             .get_queue_attributes()
             .queue_url(&self.settings.url);
-        let answer = asked.attribute_names(QueueAttributeName::All).send().await;
-        let attributes = answer.map_err(|error| failed(&error))?.attributes;
+        let response = request
+            .attribute_names(QueueAttributeName::All)
+            .send()
+            .await;
+        let attributes = response.map_err(|error| failed(&error))?.attributes;
         Ok(attributes.unwrap_or_default())
     }
 
@@ -227,18 +233,22 @@ async fn delete(sqs: Client, url: String, receipts: Vec<Receipt>) -> Vec<EntryRe
             .receipt_handle(receipt)
             .build()
     });
-    let asked = sqs.delete_message_batch().queue_url(url);
-    match asked.set_entries(Some(entries.collect())).send().await {
-        Ok(told) => answers(
+    let request = sqs.delete_message_batch().queue_url(url);
+    match request.set_entries(Some(entries.collect())).send().await {
+        Ok(response) => entry_results(
             count,
-            told.successful.iter().map(|entry| &entry.id),
-            &told.failed,
+            response.successful.iter().map(|entry| &entry.id),
+            &response.failed,
         ),
         Err(error) => vec![Err(failed(&error)); count],
     }
 }
 
-async fn hide(sqs: Client, url: String, receipts: Vec<(Receipt, Duration)>) -> Vec<EntryResult> {
+async fn change_visibility(
+    sqs: Client,
+    url: String,
+    receipts: Vec<(Receipt, Duration)>,
+) -> Vec<EntryResult> {
     let count = receipts.len();
     let entries = receipts
         .into_iter()
@@ -250,12 +260,12 @@ async fn hide(sqs: Client, url: String, receipts: Vec<(Receipt, Duration)>) -> V
                 .visibility_timeout(seconds(hidden))
                 .build()
         });
-    let asked = sqs.change_message_visibility_batch().queue_url(url);
-    match asked.set_entries(Some(entries.collect())).send().await {
-        Ok(told) => answers(
+    let request = sqs.change_message_visibility_batch().queue_url(url);
+    match request.set_entries(Some(entries.collect())).send().await {
+        Ok(response) => entry_results(
             count,
-            told.successful.iter().map(|entry| &entry.id),
-            &told.failed,
+            response.successful.iter().map(|entry| &entry.id),
+            &response.failed,
         ),
         Err(error) => vec![Err(failed(&error)); count],
     }
@@ -263,20 +273,18 @@ async fn hide(sqs: Client, url: String, receipts: Vec<(Receipt, Duration)>) -> V
 
 /// Returns the result for each entry of a batch. Errors include only the error code, because the error message may
 /// contain the receipt handle.
-fn answers<'a>(
+fn entry_results<'a>(
     count: usize,
     done: impl Iterator<Item = &'a String>,
-    refused: &[BatchResultErrorEntry],
+    rejected: &[BatchResultErrorEntry],
 ) -> Vec<EntryResult> {
     let done: Vec<usize> = done.flat_map(|id| id.parse()).collect();
-    let answer = |n: usize| {
+    let result_for = |n: usize| {
         if done.contains(&n) {
             return Ok(());
         }
-        let refusal = refused.iter().find(|entry| entry.id.parse() == Ok(n));
-        let code = refusal
-            .map_or("no response", |entry| &entry.code)
-            .to_owned();
+        let error = rejected.iter().find(|entry| entry.id.parse() == Ok(n));
+        let code = error.map_or("no response", |entry| &entry.code).to_owned();
         let lost = [
             "ReceiptHandleIsInvalid",
             "InvalidParameterValue",
@@ -288,7 +296,7 @@ fn answers<'a>(
             BrokerError::Unavailable(code)
         })
     };
-    (0..count).map(answer).collect()
+    (0..count).map(result_for).collect()
 }
 
 /// Converts an SDK error. The result includes nothing from the request, because a receipt handle is as sensitive as a
@@ -320,7 +328,7 @@ fn read(message: SqsMessage) -> Option<Pulled> {
     });
     let body = message.body.unwrap_or_default();
     let group = text(System::MessageGroupId);
-    let of = Message {
+    let parsed = Message {
         deduplication_id: text(System::MessageDeduplicationId),
         group_id: group,
         attributes: attributes.collect(),
@@ -329,7 +337,7 @@ fn read(message: SqsMessage) -> Option<Pulled> {
     let receives = text(System::ApproximateReceiveCount).parse().unwrap_or(1);
     let sequence = text(System::SequenceNumber);
     Some(Pulled {
-        event: Event::new(of, body, &sequence, receives),
+        event: Event::new(parsed, body, &sequence, receives),
         receipt,
     })
 }
@@ -337,35 +345,38 @@ fn read(message: SqsMessage) -> Option<Pulled> {
 impl Broker for Sqs {
     async fn pull(&self, max: usize) -> Result<Vec<Pulled>, BrokerError> {
         let long_poll = self.long_poll.try_acquire();
-        let may_wait = long_poll.is_ok() && self.answers.load(Ordering::Relaxed);
-        let asked = self
+        let may_wait = long_poll.is_ok() && self.last_pull_succeeded.load(Ordering::Relaxed);
+        let request = self
             .client
             .receive_message()
             .queue_url(&self.settings.url)
-            .max_number_of_messages(i32::try_from(max.clamp(1, BATCH)).unwrap_or(1))
+            .max_number_of_messages(i32::try_from(max.clamp(1, BATCH_SIZE)).unwrap_or(1))
             .visibility_timeout(seconds(self.settings.visibility))
-            .wait_time_seconds(if may_wait { WAIT } else { 0 })
+            .wait_time_seconds(if may_wait { LONG_POLL_SECONDS } else { 0 })
             .message_attribute_names("All")
             .message_system_attribute_names(System::All);
-        let answer = asked.send().await;
-        self.answers.store(answer.is_ok(), Ordering::Relaxed);
-        let answer = answer.map_err(|error| failed(&error))?;
-        let messages = answer.messages.unwrap_or_default();
+        let response = request.send().await;
+        self.last_pull_succeeded
+            .store(response.is_ok(), Ordering::Relaxed);
+        let response = response.map_err(|error| failed(&error))?;
+        let messages = response.messages.unwrap_or_default();
         Ok(messages.into_iter().filter_map(read).collect())
     }
 
     async fn hide(&self, receipt: &str, hidden: Duration) -> Result<(), BrokerError> {
-        self.hidings.call((receipt.to_owned(), hidden)).await
+        self.visibility_changes
+            .call((receipt.to_owned(), hidden))
+            .await
     }
 
     async fn retention_period(&self) -> Option<Duration> {
-        let (known, asked) = &mut *self.retention.lock().await;
-        if asked.is_none_or(|asked| asked.elapsed() >= RETENTION_TTL) {
+        let (cached, fetched_at) = &mut *self.retention.lock().await;
+        if fetched_at.is_none_or(|fetched_at| fetched_at.elapsed() >= RETENTION_TTL) {
             let attributes = self.attributes().await.ok();
-            *known = attributes.as_ref().and_then(retention).or(*known);
-            *asked = Some(Instant::now());
+            *cached = attributes.as_ref().and_then(retention).or(*cached);
+            *fetched_at = Some(Instant::now());
         }
-        *known
+        *cached
     }
 
     async fn query_retention(&self) -> Result<Duration, BrokerError> {
@@ -387,20 +398,20 @@ mod tests {
 
     #[test]
     fn only_an_entry_that_the_queue_confirms_is_done() {
-        let refused = [
+        let rejected = [
             ("3", "InternalError"),
             ("0", "AWS.SimpleQueueService.MessageNotInflight"),
         ];
-        let refused = refused.map(|(id, code)| {
+        let rejected = rejected.map(|(id, code)| {
             BatchResultErrorEntry::builder()
                 .id(id)
                 .code(code)
                 .build()
                 .unwrap()
         });
-        let told = answers(4, ["2".to_owned()].iter(), &refused);
+        let results = entry_results(4, ["2".to_owned()].iter(), &rejected);
         assert!(matches!(
-            told[..],
+            results[..],
             [
                 Err(BrokerError::Lost(_)),
                 Err(BrokerError::Unavailable(_)),

@@ -66,7 +66,7 @@ impl<D: Deliver, P: Parking> Admin<D, P> {
                     kept: None,
                     source: QUEUE,
                 };
-                routes.answer(&AdminAccess::default(), request).await
+                routes.respond(&AdminAccess::default(), request).await
             }
         })
         .await;
@@ -78,16 +78,16 @@ pub(crate) async fn listen(
     at: SocketAddr,
     listens: impl FnOnce(SocketAddr),
 ) -> Result<TcpListener, StartError> {
-    let refused = |error| StartError::Listen(at, error);
-    let listener = TcpListener::bind(at).await.map_err(refused)?;
-    listens(listener.local_addr().map_err(refused)?);
+    let to_error = |error| StartError::Listen(at, error);
+    let listener = TcpListener::bind(at).await.map_err(to_error)?;
+    listens(listener.local_addr().map_err(to_error)?);
     Ok(listener)
 }
 
-/// Accepts connections and passes each request to `answer`, until the future is dropped.
+/// Accepts connections and passes each request to `handler`, until the future is dropped.
 pub(crate) async fn serve<F>(
     listener: TcpListener,
-    answer: impl Fn(Request<Incoming>) -> F + Clone + Send + 'static,
+    handler: impl Fn(Request<Incoming>) -> F + Clone + Send + 'static,
 ) where
     F: Future<Output = AdminResponse> + Send + 'static,
 {
@@ -100,8 +100,8 @@ pub(crate) async fn serve<F>(
                 continue;
             }
         };
-        let answer = answer.clone();
-        let service = service_fn(move |request| answer(request).map(Ok::<_, Infallible>));
+        let handler = handler.clone();
+        let service = service_fn(move |request| handler(request).map(Ok::<_, Infallible>));
         let mut server = http1::Builder::new();
         server.timer(TokioTimer::new()).keep_alive(false);
         tokio::spawn(server.serve_connection(TokioIo::new(stream), service));
@@ -151,7 +151,7 @@ pub(crate) struct AdminRoutes<'a, P> {
 
 impl<'a, P: Parking> AdminRoutes<'a, P> {
     /// Returns the endpoints of a worker. `routing` is its current routing.
-    pub fn of<D: Deliver>(work: &'a Processor<D, P>, routing: &'a Routing<D>) -> Self {
+    pub fn new<D: Deliver>(work: &'a Processor<D, P>, routing: &'a Routing<D>) -> Self {
         let destinations = routing.iter().map(|(name, active)| ListedDestination {
             name,
             breaker: &active.destination.breaker,
@@ -172,7 +172,7 @@ impl<'a, P: Parking> AdminRoutes<'a, P> {
     }
 
     /// Checks access, and responds to a request.
-    pub async fn answer(&self, access: &AdminAccess, request: Request<Incoming>) -> AdminResponse {
+    pub async fn respond(&self, access: &AdminAccess, request: Request<Incoming>) -> AdminResponse {
         let (head, body) = request.into_parts();
         let is_authorized = match authorize(access, &head) {
             Ok(is_authorized) => is_authorized,
@@ -224,8 +224,8 @@ impl<'a, P: Parking> AdminRoutes<'a, P> {
                     history: self.telemetry.history.clone(),
                     kept: self.kept.clone(),
                 };
-                let answer = parked(parking, &related, path, &body.to_bytes()).await;
-                answer.unwrap_or_else(|error| text(StatusCode::BAD_REQUEST, format!("{error}\n")))
+                let response = parked(parking, &related, path, &body.to_bytes()).await;
+                response.unwrap_or_else(|error| text(StatusCode::BAD_REQUEST, format!("{error}\n")))
             }
             (_, None) => not_found(),
         }
@@ -335,9 +335,9 @@ async fn parked(
     })
 }
 
-fn json(told: Result<impl serde::Serialize, ParkingError>) -> AdminResponse {
-    match told.and_then(|told| Ok(serde_json::to_vec(&told)?)) {
-        Ok(told) => admin::response(StatusCode::OK, "application/json", told),
+fn json(result: Result<impl serde::Serialize, ParkingError>) -> AdminResponse {
+    match result.and_then(|result| Ok(serde_json::to_vec(&result)?)) {
+        Ok(result) => admin::response(StatusCode::OK, "application/json", result),
         Err(error) => text(StatusCode::INTERNAL_SERVER_ERROR, format!("{error}\n")),
     }
 }

@@ -185,8 +185,8 @@ impl<D: Deliver> StandaloneWorker<D> {
                 let access = Arc::clone(&access);
                 async move {
                     let routing = worker.work.routing.load_full();
-                    AdminRoutes::of(&worker.work, &routing)
-                        .answer(&access, request)
+                    AdminRoutes::new(&worker.work, &routing)
+                        .respond(&access, request)
                         .await
                 }
             }));

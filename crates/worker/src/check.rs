@@ -38,7 +38,7 @@ impl WorkerPlan {
                         ));
                     }
                     if redrive.is_some() && dead.is_none() {
-                        let (what, key) = if *settings == queues.events {
+                        let (label, key) = if *settings == queues.events {
                             (
                                 "this queue's dead letters".to_owned(),
                                 format!("`{limits}.dead_letters`"),
@@ -51,7 +51,7 @@ impl WorkerPlan {
                         };
                         let problem = Problem::warning(
                             at.clone(),
-                            format!("{what} will not be moved to the parking store"),
+                            format!("{label} will not be moved to the parking store"),
                         );
                         problems.push(
                             problem.hint(format!("set {key} to the dead-letter queue's URL")),
@@ -115,15 +115,15 @@ impl WorkerPlan {
     async fn check_recorded_queues(&self, queues: &RemoteQueues) -> Option<Problem> {
         let read = async |store: AnyParking| store.identity().await;
         let found = AnyParking::inspect(&self.parking, self.aws_proxy.clone(), read).await;
-        let what = found.ok()?.ok()?.changed_queue(&queues.urls())?;
-        Some(Problem::warning(KeyPath::new(&["parking"]), what))
+        let message = found.ok()?.ok()?.changed_queue(&queues.urls())?;
+        Some(Problem::warning(KeyPath::new(&["parking"]), message))
     }
 
     async fn check_payloads(&self) -> Option<Problem> {
         let error = self
             .payloads
             .as_ref()?
-            .check(hookgate_payloads::KEPT)
+            .check(hookgate_payloads::KEPT_PREFIX)
             .await
             .err()?;
         Some(Problem::error(
@@ -136,11 +136,14 @@ impl WorkerPlan {
     fn check_queue_limits(&self, redrive: Option<Redrive>, retention: Duration) -> Vec<Problem> {
         let max_age = self.routing.max_age();
         let short = max_age.and_then(|max_age| too_short_retention(retention, max_age));
-        let short = short.map(|what| Problem::warning(KeyPath::new(&["retry", "max_age"]), what));
-        let few = redrive.and_then(|redrive| too_few_receives(redrive, max_age));
+        let short =
+            short.map(|message| Problem::warning(KeyPath::new(&["retry", "max_age"]), message));
+        let receives_warning = redrive.and_then(|redrive| too_few_receives(redrive, max_age));
         short
             .into_iter()
-            .chain(few.map(|what| Problem::warning(KeyPath::new(&["queue"]), what)))
+            .chain(
+                receives_warning.map(|message| Problem::warning(KeyPath::new(&["queue"]), message)),
+            )
             .collect()
     }
 
@@ -208,7 +211,7 @@ pub(crate) async fn destination(
     let too_short = call
         .processed()
         .zip(retentions)
-        .and_then(|(rows, seen)| rows.table.objection(&seen));
+        .and_then(|(rows, seen)| rows.table.ttl_error(&seen));
     let too_short = too_short
         .map(|reason| format!("given the queues' actual retention, a `processed_ttl` of {reason}"));
     let all = checked
@@ -216,5 +219,6 @@ pub(crate) async fn destination(
         .map(|failure| failure.to_string())
         .into_iter()
         .chain(too_short);
-    all.map(|what| Problem::error(at.then(key), what)).collect()
+    all.map(|message| Problem::error(at.then(key), message))
+        .collect()
 }

@@ -181,9 +181,8 @@ impl Cli {
             Command::Run(source) => run(source, out),
             Command::Relay { config } => relay(config, out),
             // Container health checks support only the exit codes 0 and 1.
-            Command::Health(file) => {
-                forward(file, Method::GET, "/healthz", "", out).map_err(|(_, what)| (FAILED, what))
-            }
+            Command::Health(file) => forward(file, Method::GET, "/healthz", "", out)
+                .map_err(|(_, message)| (FAILED, message)),
             Command::Destinations(DestinationsCommand::List(file)) => destinations::list(file, out),
             Command::Destinations(DestinationsCommand::Pause { name, file }) => {
                 destinations::set_paused(file, name, true, out)
@@ -201,8 +200,8 @@ impl Cli {
         };
         match ran {
             Ok(()) => OK,
-            Err((code, what)) => {
-                let _ = writeln!(err, "{}", what.trim_end());
+            Err((code, message)) => {
+                let _ = writeln!(err, "{}", message.trim_end());
                 code
             }
         }
@@ -263,7 +262,7 @@ fn run(source: &ConfigSource, out: &mut dyn Write) -> Result<(), CommandError> {
         }
     }
     let queue = worker.queues.events.url.clone();
-    let fixed = FixedSettings::of(&worker);
+    let fixed = FixedSettings::new(&worker);
     let listens = |at| {
         tracing::info!(target: LOG_TARGET, queue, "taking events");
         ready(at, out);
@@ -305,7 +304,7 @@ fn until_signalled(
     stop: &CancellationToken,
     running: impl Future<Output = Result<(), StartError>>,
 ) -> Result<(), CommandError> {
-    let ended = runtime.block_on(async {
+    let result = runtime.block_on(async {
         let mut signals = StopSignals::new().map_err(failed)?;
         let twice = async {
             signals.next().await;
@@ -314,11 +313,11 @@ fn until_signalled(
             signals.next().await;
         };
         tokio::select! {
-            ended = running => ended.map_err(failed),
+            result = running => result.map_err(failed),
             () = twice => Err(failed("stopped by a second signal: in-flight events will be redelivered")),
         }
     });
     // A pending DNS lookup must not delay the exit.
     runtime.shutdown_timeout(std::time::Duration::from_secs(1));
-    ended.inspect(|()| tracing::info!(target: LOG_TARGET, "stopped"))
+    result.inspect(|()| tracing::info!(target: LOG_TARGET, "stopped"))
 }

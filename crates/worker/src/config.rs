@@ -90,26 +90,26 @@ pub(crate) enum Program {
 pub fn load(path: &Path) -> Result<Loaded, Problems> {
     load_file(path, |file, loader| {
         let is_protected = file.admin.token.is_some() || !file.admin.hosts.is_empty();
-        let what = "`token` and `hosts` are not supported by `config::load`\nhint: start the worker with `hookgate-worker run`";
-        loader.refuse(KeyPath::new(&["admin"]), is_protected.then_some(what));
-        let what = "this key is not supported by `config::load`\nhint: start the worker with `hookgate-worker run`";
-        loader.refuse(
+        let message = "`token` and `hosts` are not supported by `config::load`\nhint: start the worker with `hookgate-worker run`";
+        loader.reject(KeyPath::new(&["admin"]), is_protected.then_some(message));
+        let message = "this key is not supported by `config::load`\nhint: start the worker with `hookgate-worker run`";
+        loader.reject(
             KeyPath::new(&["aws", "proxy"]),
-            file.aws.proxy.as_ref().map(|_| what),
+            file.aws.proxy.as_ref().map(|_| message),
         );
-        loader.refuse(
+        loader.reject(
             KeyPath::new(&["queue", "separate"]),
-            (!file.queue.separate.is_empty()).then_some(what),
+            (!file.queue.separate.is_empty()).then_some(message),
         );
-        loader.refuse(
+        loader.reject(
             KeyPath::new(&["history"]),
-            file.history.as_ref().map(|_| what),
+            file.history.as_ref().map(|_| message),
         );
-        loader.refuse(
+        loader.reject(
             KeyPath::new(&["payloads"]),
-            file.payloads.as_ref().map(|_| what),
+            file.payloads.as_ref().map(|_| message),
         );
-        reshape::refuse_all(&file, what, loader);
+        reshape::reject_all(&file, message, loader);
         Some(only_worker(&file, loader)?.0)
     })
 }
@@ -172,7 +172,7 @@ fn queue_pair(
 ) -> [Option<QueueSettings>; 2] {
     [("url", url), ("dead_letters", dead_letters)].map(|(key, url)| {
         let url = url.as_deref()?;
-        loader.refuse(at.then(key), bounds::queue_url(url));
+        loader.reject(at.then(key), bounds::queue_url(url));
         Some(
             QueueSettings::at(url, queue.visibility)
                 .with(queue.region.clone(), queue.endpoint.clone()),
@@ -185,15 +185,15 @@ fn separate_queues(
     loader: &mut Loader<'_>,
 ) -> Vec<(QueueSettings, Option<QueueSettings>)> {
     let mut urls = HashSet::from([&queue.url]);
-    let all = queue.separate.iter().filter_map(|(name, written)| {
+    let all = queue.separate.iter().filter_map(|(name, section)| {
         let at = KeyPath::new(&["queue", "separate", name]);
-        let wrong = match written.url {
-            Some(_) => (!urls.insert(&written.url)).then_some("this queue is already configured"),
+        let message = match section.url {
+            Some(_) => (!urls.insert(&section.url)).then_some("this queue is already configured"),
             None => Some("this key is required"),
         };
-        loader.refuse(at.then("url"), wrong);
+        loader.reject(at.then("url"), message);
         let [events, dead_letters] =
-            queue_pair(queue, &at, [&written.url, &written.dead_letters], loader);
+            queue_pair(queue, &at, [&section.url, &section.dead_letters], loader);
         Some((events?, dead_letters))
     });
     all.collect()
@@ -206,7 +206,7 @@ fn note_ignored_proxies(file: &File, loader: &mut Loader<'_>) {
         || file
             .destinations
             .values()
-            .any(|written| written.queue.is_some());
+            .any(|section| section.queue.is_some());
     let aws = (uses_aws && file.aws.proxy.is_none()).then(|| KeyPath::new(&["aws", "proxy"]));
     let aws = aws.and_then(|at| proxy::ignored_variables(at, &ProcessEnvironment));
     for note in ignored_proxy(file).into_iter().chain(aws) {
@@ -218,7 +218,7 @@ fn note_ignored_proxies(file: &File, loader: &mut Loader<'_>) {
 fn ignored_proxy(file: &File) -> Option<Problem> {
     let direct = file
         .all_destinations()
-        .find(|to| to.written.url.is_some() && to.written.proxy.is_none())?;
+        .find(|to| to.section.url.is_some() && to.section.proxy.is_none())?;
     proxy::ignored_variables(direct.at.then("proxy"), &ProcessEnvironment)
 }
 
@@ -231,9 +231,9 @@ type DeclaredWorker = (
 
 fn only_worker(file: &File, loader: &mut Loader<'_>) -> Option<DeclaredWorker> {
     if file.outbox.is_some() {
-        let what = "a file with this section configures a relay, not a worker\n\
+        let message = "a file with this section configures a relay, not a worker\n\
             hint: run `hookgate-worker relay` with this file, and use a separate file for the worker";
-        loader.error(KeyPath::new(&["outbox"]), what);
+        loader.error(KeyPath::new(&["outbox"]), message);
         return None;
     }
     worker(file, loader)
@@ -277,10 +277,15 @@ fn worker(file: &File, loader: &mut Loader<'_>) -> Option<DeclaredWorker> {
     }
     let [events, dead_letters] = queue_pair(queue, &at, [&queue.url, &queue.dead_letters], loader);
     let (destinations, declarations) = destinations::read(file, loader);
-    let routes = if file.routes.is_empty() && file.tenants.values().all(|of| of.routes.is_empty()) {
-        let what = "no routes are configured, so every event would be parked\n\
+    let routes = if file.routes.is_empty()
+        && file
+            .tenants
+            .values()
+            .all(|tenant_section| tenant_section.routes.is_empty())
+    {
+        let message = "no routes are configured, so every event would be parked\n\
                 hint: add [[routes]] with to = [\"NAME\"]";
-        loader.error(KeyPath::new(&["routes"]), what);
+        loader.error(KeyPath::new(&["routes"]), message);
         Vec::new()
     } else {
         routes::read(file, loader)
@@ -313,18 +318,18 @@ fn limits(queue: &Queue, at: &KeyPath, loader: &mut Loader<'_>) -> Limits {
         visibility: queue.visibility,
         drain: queue.drain,
     };
-    for (key, wrong) in bounds::limits(&limits) {
-        loader.refuse(at.then(key), wrong);
+    for (key, message) in bounds::limits(&limits) {
+        loader.reject(at.then(key), message);
     }
     limits
 }
 
 fn backoff(retry: &Retry, loader: &mut Loader<'_>) -> Backoff {
-    loader.refuse(
+    loader.reject(
         KeyPath::new(&["retry", "attempts"]),
         bounds::not_zero(&retry.attempts()),
     );
-    loader.refuse(
+    loader.reject(
         KeyPath::new(&["retry", "max_age"]),
         retry.max_age.as_ref().and_then(bounds::not_zero),
     );
@@ -338,10 +343,10 @@ fn backoff(retry: &Retry, loader: &mut Loader<'_>) -> Backoff {
 /// Reads only the parking settings and `aws.proxy`. No secrets are resolved except those of the parking database.
 pub(crate) fn load_parking(path: &Path) -> Result<(ParkingSettings, Option<Proxy>), Problems> {
     let loaded = load_file(path, |file, loader| {
-        let what = "a relay has no parking store\nhint: query the table `outbox` for rows whose `due_at` is null";
-        loader.refuse(
+        let message = "a relay has no parking store\nhint: query the table `outbox` for rows whose `due_at` is null";
+        loader.reject(
             KeyPath::new(&["outbox"]),
-            file.outbox.as_ref().map(|_| what),
+            file.outbox.as_ref().map(|_| message),
         );
         Some((parking(&file, loader)?, loader.aws.proxy.clone()))
     });
@@ -380,9 +385,9 @@ fn migration_targets(
     loader: &mut Loader<'_>,
 ) -> Option<MigrationTargets> {
     if file.databases.is_empty() && file.parking.table.is_none() && !is_revert {
-        let what = "no databases are configured\n\
+        let message = "no databases are configured\n\
                 hint: add [databases.NAME] with a `url`, or specify a database with `--to URL`";
-        loader.error(KeyPath::new(&["databases"]), what);
+        loader.error(KeyPath::new(&["databases"]), message);
     }
     let mut databases = databases(file, loader);
     let parking = if file.outbox.is_none() && databases.len() == file.databases.len() {
@@ -391,13 +396,13 @@ fn migration_targets(
         None
     };
     // The history and the control store create their own schemas, and their roles may not be allowed to create another.
-    let of_history = file
+    let history_database = file
         .history
         .as_ref()
         .and_then(|history| history.database.as_ref());
-    let of_api = file.api.as_ref().and_then(|api| api.database.as_ref());
+    let api_database = file.api.as_ref().and_then(|api| api.database.as_ref());
     databases.retain(|(name, _)| {
-        ![of_history, of_api].contains(&Some(name))
+        ![history_database, api_database].contains(&Some(name))
             || databases_with_schema(file).any(|used| used == name)
     });
     Some(MigrationTargets {
@@ -408,10 +413,10 @@ fn migration_targets(
 }
 
 fn databases(file: &File, loader: &mut Loader<'_>) -> Vec<(String, DatabaseSettings)> {
-    let databases = file.databases.iter().filter_map(|(name, written)| {
+    let databases = file.databases.iter().filter_map(|(name, section)| {
         Some((
             name.clone(),
-            database::read(name, written, &file.horizon, loader)?,
+            database::read(name, section, &file.horizon, loader)?,
         ))
     });
     databases.collect()
@@ -419,16 +424,16 @@ fn databases(file: &File, loader: &mut Loader<'_>) -> Vec<(String, DatabaseSetti
 
 /// Returns the names of the databases in which the worker's schema is used.
 fn databases_with_schema(file: &File) -> impl Iterator<Item = &String> {
-    let users = file.all_destinations().map(|to| &to.written.database);
+    let users = file.all_destinations().map(|to| &to.section.database);
     users
         .chain([&file.parking.database])
         .chain(file.outbox.iter().map(|outbox| &outbox.database))
         .flatten()
 }
 
-fn refuse_unused(file: &File, loader: &mut Loader<'_>) {
+fn reject_unused(file: &File, loader: &mut Loader<'_>) {
     let is_unused = file.outbox.is_some() && file.payloads.is_some();
-    loader.refuse(
+    loader.reject(
         KeyPath::new(&["payloads"]),
         is_unused.then_some("a relay has no payload store\nhint: remove this section"),
     );
@@ -438,59 +443,59 @@ fn refuse_unused(file: &File, loader: &mut Loader<'_>) {
             "a relay records no history\nhint: remove this section",
         );
     }
-    let of_history = file
+    let history_database = file
         .history
         .as_ref()
         .and_then(|history| history.database.as_ref());
-    let of_api = file.api.as_ref().and_then(|api| api.database.as_ref());
+    let api_database = file.api.as_ref().and_then(|api| api.database.as_ref());
     let used: HashSet<_> = databases_with_schema(file)
-        .chain(of_history)
-        .chain(of_api)
+        .chain(history_database)
+        .chain(api_database)
         .collect();
     // If a database name is misspelled, do not also report the intended database as unused.
     if used.iter().all(|name| file.databases.contains_key(*name)) {
         for name in file.databases.keys().filter(|name| !used.contains(name)) {
-            let what = "this database is not used\n\
+            let message = "this database is not used\n\
                 hint: refer to it with `database` in a destination, [parking] or [history], or remove it";
-            loader.error(KeyPath::new(&["databases", name]), what);
+            loader.error(KeyPath::new(&["databases", name]), message);
         }
     }
 }
 
 fn parking(file: &File, loader: &mut Loader<'_>) -> Option<ParkingSettings> {
-    let written = &file.parking;
+    let section = &file.parking;
     let at = |key| KeyPath::new(&["parking", key]);
-    if written.database.is_some() && (written.path.is_some() || written.table.is_some()) {
-        let what = "this key cannot be combined with `parking.path` or `parking.table`\n\
+    if section.database.is_some() && (section.path.is_some() || section.table.is_some()) {
+        let message = "this key cannot be combined with `parking.path` or `parking.table`\n\
             hint: set only one of the three keys";
-        loader.error(at("database"), what);
+        loader.error(at("database"), message);
     }
-    let Some(table) = &written.table else {
-        for (key, value) in [("region", &written.region), ("endpoint", &written.endpoint)] {
+    let Some(table) = &section.table else {
+        for (key, value) in [("region", &section.region), ("endpoint", &section.endpoint)] {
             if value.is_some() {
                 loader.error(at(key), "this key requires `parking.table`");
             }
         }
-        if let Some(name) = &written.database {
+        if let Some(name) = &section.database {
             return database::named(file, name, at("database"), loader)
                 .map(ParkingSettings::Database);
         }
-        return written
+        return section
             .directory(loader.directory)
             .map(ParkingSettings::File);
     };
-    if written.path.is_some() {
-        let what = "this key cannot be combined with `parking.path`\n\
+    if section.path.is_some() {
+        let message = "this key cannot be combined with `parking.path`\n\
             hint: keep `path` for a single worker, or `table` for a store that several workers share";
-        loader.error(at("table"), what);
+        loader.error(at("table"), message);
     }
     if table.is_empty() {
         loader.error(at("table"), "the table name must not be empty");
     }
     Some(ParkingSettings::Table(TableSettings {
         table: table.clone(),
-        region: written.region.clone(),
-        endpoint: written.endpoint.clone(),
+        region: section.region.clone(),
+        endpoint: section.endpoint.clone(),
     }))
 }
 
@@ -502,7 +507,7 @@ fn access_key(
     loader: &mut Loader<'_>,
 ) -> Option<AccessKey> {
     let at = |key| table.then(key);
-    let (missing, given) = match (id, secret) {
+    let (missing, provided) = match (id, secret) {
         (None, None) => return None,
         (Some(id), Some(secret)) => return loader.access_key(&at("secret"), id, secret),
         (Some(_), None) => ("secret", "access_key"),
@@ -510,7 +515,7 @@ fn access_key(
     };
     loader.error(
         at(missing),
-        format!("this key is required when `{given}` is set"),
+        format!("this key is required when `{provided}` is set"),
     );
     None
 }

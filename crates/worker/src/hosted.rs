@@ -50,7 +50,7 @@ pub mod commands {
     pub use crate::cli::destinations::{list, set_paused, statements};
     pub use crate::cli::migrate::MigrateOptions;
     pub use crate::cli::parked::payload::readable;
-    pub use crate::cli::parked::{ParkedCommand, ReplayCommand, note, operator};
+    pub use crate::cli::parked::{ParkedCommand, ReplayCommand, operator, parse_note};
     pub use crate::cli::source::WorkerLocator;
     pub use crate::cli::test_destination::test_destination;
     pub use crate::config::MigrationTargets;
@@ -102,7 +102,7 @@ pub struct ParkedStatus {
 }
 
 impl DestinationStatus {
-    fn of<D>(name: &str, active: &ActiveDestination<D>, backlog: Option<&BacklogRuntime>) -> Self {
+    fn new<D>(name: &str, active: &ActiveDestination<D>, backlog: Option<&BacklogRuntime>) -> Self {
         let size = backlog
             .and_then(|runtime| runtime.backlog.snapshot.load().sizes.get(name).copied())
             .unwrap_or_default();
@@ -157,7 +157,7 @@ impl WorkerInstance {
         let all = routing
             .iter()
             .filter(|(_, active)| active.declaration.error.is_some());
-        all.map(|(name, active)| DestinationStatus::of(name, active, self.work.backlog.as_deref()))
+        all.map(|(name, active)| DestinationStatus::new(name, active, self.work.backlog.as_deref()))
             .collect()
     }
 
@@ -177,7 +177,7 @@ impl WorkerInstance {
                 .sorted()
                 .into_iter()
                 .map(|(name, active)| {
-                    DestinationStatus::of(name, active, self.work.backlog.as_deref())
+                    DestinationStatus::new(name, active, self.work.backlog.as_deref())
                 })
                 .collect(),
             parked: ParkedStatus {
@@ -198,13 +198,13 @@ impl WorkerInstance {
 
     /// Encodes the worker's metrics in the OpenMetrics text format.
     pub fn metrics(&self) -> String {
-        AdminRoutes::of(&self.work, &self.work.routing.load()).metrics()
+        AdminRoutes::new(&self.work, &self.work.routing.load()).metrics()
     }
 
     /// Like [`Self::metrics`], but creates no series for a destination that has had no attempt and no pause.
     pub fn metrics_without_idle(&self) -> String {
         let routing = self.work.routing.load();
-        let mut routes = AdminRoutes::of(&self.work, &routing);
+        let mut routes = AdminRoutes::new(&self.work, &routing);
         routes.destinations.retain(|listed| listed.has_activity);
         routes.metrics()
     }
@@ -212,6 +212,6 @@ impl WorkerInstance {
     /// Responds to an admin request for `/destinations` or `/parked`. The caller must have checked access.
     pub async fn command(&self, head: &Parts, body: Incoming) -> AdminResponse {
         let routing = self.work.routing.load_full();
-        Box::pin(AdminRoutes::of(&self.work, &routing).command(head, body)).await
+        Box::pin(AdminRoutes::new(&self.work, &routing).command(head, body)).await
     }
 }

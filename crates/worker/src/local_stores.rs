@@ -17,9 +17,9 @@ impl LocalStores {
     /// Returns a warning for each of the stores, for a process whose queue is shared.
     pub fn warnings(self) -> Vec<Problem> {
         let warning = |section, store, consequence, setting| {
-            let what =
+            let message =
                 format!("the {store} is on this machine, but the queue is shared: {consequence}");
-            Problem::warning(KeyPath::new(&[section]), what)
+            Problem::warning(KeyPath::new(&[section]), message)
                 .hint(format!("for several machines, set {setting}"))
         };
         let mut warnings = Vec::new();

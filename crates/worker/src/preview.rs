@@ -4,7 +4,7 @@ use std::collections::HashMap;
 
 use hookgate_delivery::destination::TemplatedHead;
 use hookgate_delivery::outcome::{FailedAttempt, Failure};
-use hookgate_delivery::pattern::fits;
+use hookgate_delivery::pattern::matches_pattern;
 use hookgate_destinations::http::Http;
 use hookgate_engine::reshape::Reshaper;
 use hookgate_engine::reshape::input::InputCache;
@@ -112,18 +112,20 @@ pub struct Previewer {
 }
 
 /// Masks signatures before a template can copy them.
-fn mask_signatures(event: &mut Received<'_>, kept: &KeptNames) {
+fn mask_signatures(event: &mut Received<'_>, kept_names: &KeptNames) {
     for (_, value) in event
         .context
         .headers
         .iter_mut()
-        .filter(|(name, _)| kept.is_signature(name))
+        .filter(|(name, _)| kept_names.is_signature(name))
     {
         *value = MASK.into();
     }
     if let Some(query) = &mut event.context.query {
         let pairs = query.split('&').map(|pair| match pair.split_once('=') {
-            Some((name, _)) if kept.is_signature(&percent_decode_str(name).decode_utf8_lossy()) => {
+            Some((name, _))
+                if kept_names.is_signature(&percent_decode_str(name).decode_utf8_lossy()) =>
+            {
                 format!("{name}={MASK}")
             }
             _ => pair.to_owned(),
@@ -151,11 +153,11 @@ impl Previewer {
                         name: name.clone(),
                         ..DestinationPreview::default()
                     };
-                    let made = Box::pin(
+                    let rendering = Box::pin(
                         self.destinations[name].requests(&event, &cache, fetched, &mut shown),
                     )
                     .await;
-                    shown.error = made.err().map(|failed| failed.failure.to_string());
+                    shown.error = rendering.err().map(|failed| failed.failure.to_string());
                     preview.destinations.push(shown);
                 }
             }
@@ -187,7 +189,10 @@ impl PreviewedRoute {
             ("source", &route.source, event.source),
             ("type", &route.kind, event.kind),
         ] {
-            if !pattern.split(LIST_SEPARATOR).any(|one| fits(one, value)) {
+            if !pattern
+                .split(LIST_SEPARATOR)
+                .any(|one| matches_pattern(one, value))
+            {
                 let pattern = pattern.replace(LIST_SEPARATOR, "` or `");
                 return (
                     "skipped",
@@ -195,7 +200,7 @@ impl PreviewedRoute {
                 );
             }
         }
-        if !route.fits_type(event.source, event.kind) {
+        if !route.matches_type(event.source, event.kind) {
             return (
                 "skipped",
                 "only a type that starts with `hookgate.` matches notifications".into(),

@@ -42,7 +42,7 @@ const LOG_TARGET: &str = "hookgate_consumer::relay";
 const SLACK: Duration = Duration::from_secs(3);
 
 /// The delay after a database failure, and the minimum interval between counts of the outbox.
-const REST: Duration = Duration::from_secs(5);
+const RETRY_DELAY: Duration = Duration::from_secs(5);
 
 /// The settings and state of an outbox relay.
 pub(crate) struct Relay {
@@ -63,7 +63,7 @@ pub(crate) struct Relay {
 /// The concurrency limit and timeout for sending rows to one destination.
 pub(crate) struct DestinationLimits {
     pub name: Arc<str>,
-    pub at_once: usize,
+    pub max_concurrent: usize,
     /// The timeout for one attempt.
     pub timeout: Duration,
 }
@@ -87,7 +87,7 @@ impl Relay {
                     kept: None,
                     source: "the database",
                 };
-                routes.answer(&relay.access, request).await
+                routes.respond(&relay.access, request).await
             }
         }));
         tasks.spawn(Arc::clone(&relay).count());
@@ -109,37 +109,37 @@ impl Relay {
         let mut after = String::new();
         while !self.stop.is_cancelled() {
             while tasks.try_join_next().is_some() {}
-            let room = lane.at_once - tasks.len();
-            if room > 0 {
-                let taken = self
+            let capacity = lane.max_concurrent - tasks.len();
+            if capacity > 0 {
+                let leased = self
                     .outbox
                     .take(
                         &lane.name,
                         &after,
-                        room,
+                        capacity,
                         lane.timeout + 2 * SLACK,
                         self.backoff.most,
                     )
                     .await;
-                self.telemetry.pulled(taken.is_ok());
-                let Ok(rows) = taken.inspect_err(
+                self.telemetry.pulled(leased.is_ok());
+                let Ok(rows) = leased.inspect_err(
                     |error| tracing::warn!(target: LOG_TARGET, %error, "the outbox cannot be read"),
                 ) else {
-                    self.stop.run_until_cancelled(sleep(REST)).await;
+                    self.stop.run_until_cancelled(sleep(RETRY_DELAY)).await;
                     continue;
                 };
                 let last = rows
                     .iter()
                     .map(|row| &row.key)
                     .max()
-                    .filter(|_| rows.len() == room);
-                let begins_anew = last.is_none() && !after.is_empty();
+                    .filter(|_| rows.len() == capacity);
+                let wraps_around = last.is_none() && !after.is_empty();
                 after = last.cloned().unwrap_or_default();
                 let latest = Instant::now() + SLACK;
                 for row in rows {
                     tasks.spawn(Arc::clone(self).send(Arc::clone(&lane.name), row, latest));
                 }
-                if begins_anew {
+                if wraps_around {
                     continue;
                 }
             }
@@ -264,10 +264,10 @@ impl Relay {
 
     /// Periodically updates the outbox metrics, and logs a warning about rows for unknown destinations.
     async fn count(self: Arc<Self>) {
-        let mut told = Vec::new();
+        let mut reported = Vec::new();
         loop {
             self.failing.forget_old();
-            let began = Instant::now();
+            let started_at = Instant::now();
             let counted = self.outbox.backlogs().await;
             if let Ok(backlogs) = counted.inspect_err(
                 |error| tracing::warn!(target: LOG_TARGET, %error, "the outbox cannot be counted"),
@@ -275,17 +275,17 @@ impl Relay {
                 self.telemetry.outbox(self.destinations.keys(), &backlogs);
                 let mut foreign: Vec<_> = backlogs.into_keys().collect();
                 foreign.retain(|name| !self.destinations.contains_key(name));
-                for destination in foreign.iter().filter(|name| !told.contains(*name)) {
+                for destination in foreign.iter().filter(|name| !reported.contains(*name)) {
                     tracing::warn!(
                         target: LOG_TARGET,
                         destination,
                         "the outbox has rows for a destination that this relay does not have"
                     );
                 }
-                told = foreign;
+                reported = foreign;
             }
             // Sleep longer after a slow count, so that counting a large outbox does not keep the database busy.
-            sleep((began.elapsed() * 20).clamp(REST, Duration::from_mins(1))).await;
+            sleep((started_at.elapsed() * 20).clamp(RETRY_DELAY, Duration::from_mins(1))).await;
         }
     }
 
@@ -297,6 +297,6 @@ impl Relay {
             .keys()
             .map(|name| self.outbox.counts(name))
             .collect();
-        prune::again_and_again(|| prune::tables(&counts, &Horizon::ZERO)).await;
+        prune::run_periodically(|| prune::tables(&counts, &Horizon::ZERO)).await;
     }
 }

@@ -27,7 +27,7 @@ pub(crate) struct FixedSettings {
 }
 
 impl FixedSettings {
-    pub fn of(worker: &StandaloneWorker<ConfiguredDestination>) -> Self {
+    pub fn new(worker: &StandaloneWorker<ConfiguredDestination>) -> Self {
         let queues = worker.queues.clone();
         let access = &worker.access;
         Self {
@@ -98,7 +98,7 @@ impl Reload for Reloader {
         for problem in loaded.problems.iter() {
             tracing::warn!(target: LOG_TARGET, %problem, hint = problem.hint, "the configuration has a problem");
         }
-        let now = FixedSettings::of(&loaded.settings);
+        let now = FixedSettings::new(&loaded.settings);
         let (has_other_limits, has_other_parking) =
             self.worker.fixed_changes(&loaded.settings.plan);
         for (section, differs) in [

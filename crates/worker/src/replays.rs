@@ -34,7 +34,7 @@ use tokio_util::sync::CancellationToken;
 const LOG_TARGET: &str = "hookgate_consumer::replays";
 
 /// The interval at which a worker checks for jobs.
-const POLL: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The time without a renewal after which another worker may take a job.
 const LEASE: Duration = Duration::from_secs(10);
@@ -66,7 +66,7 @@ struct Scheduler<D, P> {
     /// The job of each task.
     running: HashMap<Id, RunningJob>,
     /// For each unfinished job that this worker has run, when it last took the job, and the failures that it saw.
-    taken: HashMap<u64, (Instant, EarlierFailures)>,
+    previous_runs: HashMap<u64, (Instant, EarlierFailures)>,
     /// For each unfinished job, its latest renewal and the time at which this worker first saw that.
     renewals: HashMap<u64, (Renewal, Instant)>,
 }
@@ -83,7 +83,7 @@ pub(crate) async fn run<D: Deliver, P: Parking>(
         store: None,
         tasks: JoinSet::new(),
         running: HashMap::new(),
-        taken: HashMap::new(),
+        previous_runs: HashMap::new(),
         renewals: HashMap::new(),
     };
     work.stop.run_until_cancelled(scheduler.poll()).await;
@@ -123,11 +123,11 @@ impl<D: Deliver, P: Parking> Scheduler<D, P> {
         }
         let outage = OutageLog::new(Arc::new(SystemClock));
         loop {
-            while let Some(ended) = self.tasks.try_join_next_with_id() {
+            while let Some(result) = self.tasks.try_join_next_with_id() {
                 let (task, failures) =
-                    ended.unwrap_or_else(|error| (error.id(), EarlierFailures::new()));
+                    result.unwrap_or_else(|error| (error.id(), EarlierFailures::new()));
                 if let Some(job) = self.running.remove(&task) {
-                    self.taken.insert(job.id, (job.since, failures));
+                    self.previous_runs.insert(job.id, (job.since, failures));
                 }
             }
             match self.take_jobs().await {
@@ -137,12 +137,12 @@ impl<D: Deliver, P: Parking> Scheduler<D, P> {
                 }
                 Err(error) => {
                     if let Some(line) = outage.failed("poll") {
-                        tracing::warn!(target: LOG_TARGET, %error, left_out = line.left_out, "replay jobs cannot be read");
+                        tracing::warn!(target: LOG_TARGET, %error, left_out = line.suppressed, "replay jobs cannot be read");
                     }
                 }
             }
             self.work.telemetry.replay_jobs(self.running.len());
-            sleep(POLL).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
 
@@ -161,13 +161,13 @@ impl<D: Deliver, P: Parking> Scheduler<D, P> {
             .await?;
         let before = std::mem::take(&mut self.renewals);
         let now = Instant::now();
-        let mut taken = std::mem::take(&mut self.taken);
-        self.taken.extend(
+        let mut previous_runs = std::mem::take(&mut self.previous_runs);
+        self.previous_runs.extend(
             unfinished
                 .iter()
-                .filter_map(|job| Some((job.id, taken.remove(&job.id)?))),
+                .filter_map(|job| Some((job.id, previous_runs.remove(&job.id)?))),
         );
-        unfinished.sort_by_key(|job| self.taken.get(&job.id).map(|(at, _)| *at));
+        unfinished.sort_by_key(|job| self.previous_runs.get(&job.id).map(|(at, _)| *at));
         let mut waiting = 0;
         for seen in unfinished {
             if let Some(renewal) = seen.renewal {
@@ -188,35 +188,40 @@ impl<D: Deliver, P: Parking> Scheduler<D, P> {
             if !self.work.routing.has_current_tenants().await {
                 continue;
             }
-            let began = Instant::now();
+            let started_at = Instant::now();
             if let Some((lease, replay)) = store
                 .call(move |store| store.take_replay(&seen, wall_ms()))
                 .await?
             {
                 let running = RunningJob {
                     id: replay.id,
-                    since: began,
+                    since: started_at,
                     stop: self.work.stop.child_token(),
                 };
                 let mut job = Job::new(
                     Arc::clone(&self.work),
                     self.history.clone(),
                     store.clone(),
-                    (lease, began),
+                    (lease, started_at),
                     replay,
                     running.stop.clone(),
                 );
-                job.failures = self.taken.remove(&running.id).unzip().1.unwrap_or_default();
+                job.failures = self
+                    .previous_runs
+                    .remove(&running.id)
+                    .unzip()
+                    .1
+                    .unwrap_or_default();
                 self.running
                     .insert(self.tasks.spawn(run_job(job)).id(), running);
             }
         }
-        self.make_room(waiting);
+        self.preempt_jobs(waiting);
         Ok(())
     }
 
     /// Stops up to `count` of the jobs whose time slices have ended, oldest first.
-    fn make_room(&self, count: usize) {
+    fn preempt_jobs(&self, count: usize) {
         let mut running: Vec<_> = self.running.values().collect();
         running.retain(|job| job.since.elapsed() >= timer("replay-time-slice", TIME_SLICE));
         running.sort_by_key(|job| job.since);

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use hookgate_config::watch::{SETTLED, WatchedFiles};
+use hookgate_config::watch::{SETTLE_TIME, WatchedFiles};
 use hookgate_engine::pending_reload::PendingReload;
 use hookgate_process::clock::after;
 use tokio::signal::unix::Signal;
@@ -56,7 +56,7 @@ pub async fn watch<R: Reload>(program: Arc<R>, pending: Arc<PendingReload>, mut 
     loop {
         let mut intervals = program.intervals();
         if changed.is_some() {
-            intervals.poll = intervals.poll.map(|interval| interval.min(SETTLED));
+            intervals.poll = intervals.poll.map(|interval| interval.min(SETTLE_TIME));
         } else {
             pending.finish(stamp);
         }

@@ -21,7 +21,7 @@ use serde_json::Value;
 use super::{CONFIG, FAILED, OK};
 
 /// Timeout for fetching the admin token from AWS during a health check.
-const HEALTH_PATIENCE: Duration = Duration::from_secs(1);
+const HEALTH_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Arguments that locate the admin listener.
 #[derive(Debug, clap::Args)]
@@ -145,7 +145,7 @@ impl AdminAddress {
         let Some(mut loaded) = self.configuration()? else {
             return self.resolve();
         };
-        let with_token = self.configured(&loaded, AwsEnvironment::within(HEALTH_PATIENCE));
+        let with_token = self.configured(&loaded, AwsEnvironment::with_timeout(HEALTH_TIMEOUT));
         let token = &mut loaded.settings.admin_token;
         match (with_token, token.take_if(|at| at.at_aws().is_some())) {
             (Err(_), Some(_)) => self.configured(&loaded, AwsEnvironment::default()),
@@ -189,8 +189,8 @@ impl AdminAddress {
 /// prefers the local last good copy, because the process runs on that copy even if the object has changed since.
 fn running_text(config: &Path) -> AwsEnvironment {
     let mut fetched = AwsEnvironment::default();
-    match LastGoodCopy::of(config).and_then(|copy| copy.read()) {
-        Some(text) => fetched.hold(text),
+    match LastGoodCopy::for_file(config).and_then(|copy| copy.read()) {
+        Some(text) => fetched.set_text(text),
         None => fetched.fetch_text(config),
     }
     fetched
@@ -239,12 +239,14 @@ impl AdminClient {
         if let (true, Ok(found)) = (status.is_success(), serde_json::from_slice(&body)) {
             return Ok(found);
         }
-        let says: Value = serde_json::from_slice(&body).unwrap_or_default();
-        Err(AdminClientError::Refused(match says["error"].as_str() {
-            Some(error) => error.to_owned(),
-            // The listener responds in plain text when it denies access.
-            None => format!("{status}: {}", String::from_utf8_lossy(&body).trim_end()),
-        }))
+        let response_body: Value = serde_json::from_slice(&body).unwrap_or_default();
+        Err(AdminClientError::Refused(
+            match response_body["error"].as_str() {
+                Some(error) => error.to_owned(),
+                // The listener responds in plain text when it denies access.
+                None => format!("{status}: {}", String::from_utf8_lossy(&body).trim_end()),
+            },
+        ))
     }
 }
 

@@ -60,10 +60,10 @@ impl std::str::FromStr for ObjectName {
     type Err = &'static str;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let (tenant, own) = text.split_once('/').ok_or("write it as TENANT/NAME")?;
+        let (tenant, local_name) = text.split_once('/').ok_or("write it as TENANT/NAME")?;
         Ok(Self {
             tenant: name(tenant)?,
-            name: name(own)?,
+            name: name(local_name)?,
         })
     }
 }

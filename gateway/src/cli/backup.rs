@@ -233,7 +233,7 @@ fn with_progress<T: Send, E: Send>(
     root: &Path,
     err: &mut dyn Write,
 ) -> Result<Vec<T>, E> {
-    let began = Instant::now();
+    let started_at = Instant::now();
     thread::scope(|scope| {
         let (sender, results) = mpsc::channel();
         for job in jobs {
@@ -249,7 +249,7 @@ fn with_progress<T: Send, E: Send>(
                 Ok(result) => copied.push(result?),
                 Err(RecvTimeoutError::Timeout) => {
                     let written = size(root);
-                    let seconds = began.elapsed().as_secs();
+                    let seconds = started_at.elapsed().as_secs();
                     let _ = writeln!(err, "copying and checking: {written} after {seconds} s");
                     let _ = err.flush();
                 }

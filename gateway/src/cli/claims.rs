@@ -30,10 +30,10 @@ use serde_json::json;
 use tokio::time::timeout;
 
 use super::admin_client::{exit_code, runtime};
-use super::{FAILED, OK, help, told};
+use super::{FAILED, OK, help, report_result};
 
 /// Timeout for opening the claim store, and for each lookup. A scan of a remote store has only the timeouts of its calls.
-const AT_MOST: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The subcommands of `claims`.
 #[derive(Debug, Subcommand)]
@@ -111,7 +111,7 @@ enum ClaimsError {
     )]
     Ambiguous(Vec<String>),
     #[error("the event is still being processed (generation {0}): there is nothing to forget")]
-    AtWork(u32),
+    InFlight(u32),
     #[error(
         "the admin listener's port is 0 in the configuration, so the system chose a port\n\
          hint: set a fixed port in `admin.listen`"
@@ -126,7 +126,7 @@ impl ClaimsError {
     fn concerns_one_event(&self) -> bool {
         matches!(
             self,
-            Self::Unknown | Self::Inconclusive(_) | Self::Ambiguous(_) | Self::AtWork(_)
+            Self::Unknown | Self::Inconclusive(_) | Self::Ambiguous(_) | Self::InFlight(_)
         )
     }
 }
@@ -145,7 +145,7 @@ pub(super) fn run(command: &ClaimsCommand, out: &mut dyn Write, err: &mut dyn Wr
     };
     match done {
         Err(ClaimsError::Config(problems)) => exit_code(Err(problems.into()), err),
-        result => told(result, err),
+        result => report_result(result, err),
     }
 }
 
@@ -171,15 +171,16 @@ fn execute(
         return Err(ClaimsError::Config(problems));
     }
     runtime.block_on(async {
-        let access = in_time(Box::pin(ClaimAccess::open(settings, &secrets, token))).await?;
+        let access = with_timeout(Box::pin(ClaimAccess::open(settings, &secrets, token))).await?;
         let mut search = ClaimSearch::new(settings, events);
         let mut code = OK;
         for (event, key) in events.iter().zip(&keys) {
             let label = (events.len() > 1).then_some(event.as_str());
             let found = access.find(event, key, forgets, &mut search, err).await;
-            let told = found.and_then(|found| tell(label, options.json, forgets, &found, out));
-            let (Some(label), Err(error)) = (label, &told) else {
-                told?;
+            let printed =
+                found.and_then(|found| print_report(label, options.json, forgets, &found, out));
+            let (Some(label), Err(error)) = (label, &printed) else {
+                printed?;
                 continue;
             };
             code = FAILED;
@@ -193,9 +194,11 @@ fn execute(
     })
 }
 
-async fn in_time<T>(work: impl Future<Output = Result<T, ClaimsError>>) -> Result<T, ClaimsError> {
+async fn with_timeout<T>(
+    work: impl Future<Output = Result<T, ClaimsError>>,
+) -> Result<T, ClaimsError> {
     let late = |_| ClaimsError::Store("the claim store did not respond in time".into());
-    timeout(AT_MOST, work).await.map_err(late)?
+    timeout(TIMEOUT, work).await.map_err(late)?
 }
 
 /// The way to the claim store.
@@ -239,7 +242,7 @@ impl ClaimAccess {
         err: &mut dyn Write,
     ) -> Result<FoundClaim, ClaimsError> {
         let mut found = FoundClaim {
-            report: in_time(self.look(key, forgets)).await?,
+            report: with_timeout(self.inspect(key, forgets)).await?,
             unsearched: None,
         };
         let (None, Some(named)) = (&found.report.claim, claims::parse_event(event)) else {
@@ -262,22 +265,22 @@ impl ClaimAccess {
             Some([id]) => {
                 let event = format!("{}/{}/{id}", named.tenant(), named.source());
                 let key = key_of(&event).ok_or(ClaimsError::Event(event))?;
-                found.report = in_time(self.look(&key, forgets)).await?;
+                found.report = with_timeout(self.inspect(&key, forgets)).await?;
             }
             Some(ids) => return Err(ClaimsError::Ambiguous(ids.to_vec())),
         }
         Ok(found)
     }
 
-    async fn look(&self, key: &str, forgets: bool) -> Result<ClaimReport, ClaimsError> {
+    async fn inspect(&self, key: &str, forgets: bool) -> Result<ClaimReport, ClaimsError> {
         match self {
             Self::Direct(backends) => {
-                let looked = claims::look(backends.store(), key, forgets).await;
+                let looked = claims::inspect(backends.store(), key, forgets).await;
                 looked.map_err(|error| ClaimsError::Store(error.to_string()))
             }
             Self::Gateway(admin, token) => {
                 let target = format!("/claims/{}", utf8_percent_encode(key, NON_ALPHANUMERIC));
-                ask_gateway(*admin, token.as_deref(), &target, forgets).await
+                query_gateway(*admin, token.as_deref(), &target, forgets).await
             }
         }
     }
@@ -303,14 +306,14 @@ impl ClaimAccess {
                 let event = utf8_percent_encode(&event, NON_ALPHANUMERIC);
                 let target = format!("/claims/?event={event}");
                 let report: ClaimSearchReport =
-                    in_time(ask_gateway(*admin, token.as_deref(), &target, false)).await?;
+                    with_timeout(query_gateway(*admin, token.as_deref(), &target, false)).await?;
                 Ok(report.ids)
             }
         }
     }
 }
 
-async fn ask_gateway<T: DeserializeOwned>(
+async fn query_gateway<T: DeserializeOwned>(
     admin: SocketAddr,
     token: Option<&AdminToken>,
     target: &str,
@@ -353,7 +356,7 @@ fn is_key(text: &str) -> bool {
 }
 
 /// Prints the result for one event. `label` names the event if the command was given several.
-fn tell(
+fn print_report(
     label: Option<&str>,
     is_json: bool,
     forgets: bool,
@@ -376,7 +379,7 @@ fn tell(
         None => ClaimsError::Unknown,
     })?;
     if forgets && !looked.forgotten {
-        return Err(ClaimsError::AtWork(claim.generation));
+        return Err(ClaimsError::InFlight(claim.generation));
     }
     if is_json {
         return Ok(());
@@ -392,11 +395,11 @@ fn tell(
         )?;
         return Ok(());
     }
-    Ok(write!(out, "{}", shown(claim))?)
+    Ok(write!(out, "{}", format_claim(claim))?)
 }
 
 /// Formats a claim for display in a terminal.
-fn shown(claim: &Claim) -> String {
+fn format_claim(claim: &Claim) -> String {
     let at = |ms| humantime::format_rfc3339_millis(UNIX_EPOCH + Duration::from_millis(ms));
     let state = match (claim.state, claim.lease_left(SystemClock.wall_ms())) {
         (ClaimState::Accepted, _) => {

@@ -86,7 +86,7 @@ pub struct EventFilter {
 }
 
 impl EventFilter {
-    pub(super) fn of_source(source: Option<String>) -> Self {
+    pub(super) fn for_source(source: Option<String>) -> Self {
         Self {
             source,
             ..Self::default()
@@ -177,12 +177,12 @@ async fn events(
     let mut all = Vec::new();
     loop {
         let wanted = PAGE.min(limit - all.len());
-        let (events, told) = page(from, after, wanted, filter).await?;
+        let (events, page_info) = page(from, after, wanted, filter).await?;
         all.extend(events);
-        if all.len() >= limit || !told.more || told.next <= after {
-            return Ok((all, told));
+        if all.len() >= limit || !page_info.more || page_info.next <= after {
+            return Ok((all, page_info));
         }
-        after = told.next;
+        after = page_info.next;
     }
 }
 
@@ -196,17 +196,16 @@ fn list(
 ) -> Result<(), AdminClientError> {
     let from = admin.resolve()?;
     let found = events(&from, after, limit, filter);
-    let (events, told) = runtime()?.block_on(found)?;
+    let (events, page_info) = runtime()?.block_on(found)?;
     let EventPage {
         next,
-        more,
+        more: has_more,
         total,
         queue,
         ..
-    } = told;
+    } = page_info;
     if json {
-        let whole =
-            json!({ "events": events, "next": next, "more": more, "total": total, "queue": queue });
+        let whole = json!({ "events": events, "next": next, "more": has_more, "total": total, "queue": queue });
         writeln!(out, "{}", escape::line(&whole.to_string()))?;
         return Ok(());
     }
@@ -225,7 +224,7 @@ fn list(
     if rows.len() as u64 != total {
         let _ = write!(line, ", of {total} in the queue");
     }
-    if more {
+    if has_more {
         let _ = write!(line, "; to see more, use `--after {next}`");
     }
     writeln!(out, "{line}")?;
@@ -269,8 +268,8 @@ fn tail(
     let mut cursor = QueueCursor::new(after, None, SystemClock.wall_ms());
     runtime()?.block_on(async {
         loop {
-            let (mut events, told) = page(&from, cursor.after, PAGE, filter).await?;
-            if !cursor.advance(told.run, told.next) {
+            let (mut events, page_info) = page(&from, cursor.after, PAGE, filter).await?;
+            if !cursor.advance(page_info.run, page_info.next) {
                 continue;
             }
             events.retain(|event| {
@@ -285,7 +284,7 @@ fn tail(
                 }
             }
             out.flush()?;
-            if !told.more {
+            if !page_info.more {
                 tokio::time::sleep(POLL).await;
             }
         }

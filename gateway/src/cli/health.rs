@@ -17,7 +17,7 @@ use super::FAILED;
 use super::admin_client::{AdminAddress, AdminClient, AdminClientError, exit_code, runtime};
 
 /// Timeout for the gateway's response. It is shorter than the default timeout of health checks (5 s in ECS).
-const AT_MOST: Duration = Duration::from_secs(3);
+const TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The arguments of `health`.
 #[derive(Debug, clap::Args)]
@@ -40,7 +40,7 @@ enum HealthError {
     #[error(transparent)]
     Client(#[from] ClientError),
     #[error(
-        "the admin listener at {0} did not respond within {AT_MOST:?}\nhint: check the gateway's log"
+        "the admin listener at {0} did not respond within {TIMEOUT:?}\nhint: check the gateway's log"
     )]
     Late(SocketAddr),
     #[error("the gateway is not ready: {0}")]
@@ -60,7 +60,8 @@ pub(super) fn run(command: &HealthCommand, out: &mut dyn Write, err: &mut dyn Wr
     let result = if command.live {
         is_live(&command.admin, out)
     } else {
-        ask(&command.admin).and_then(|answer| tell(&answer, command.json, out, err))
+        fetch_readiness(&command.admin)
+            .and_then(|report| print_report(&report, command.json, out, err))
     };
     let result = result.map_err(|error| match error {
         HealthError::Address(error) => error,
@@ -72,16 +73,16 @@ pub(super) fn run(command: &HealthCommand, out: &mut dyn Write, err: &mut dyn Wr
 /// The response from `/readyz`.
 struct ReadinessReport {
     is_ready: bool,
-    says: Value,
+    body: Value,
 }
 
 fn get(admin: &AdminAddress, path: &str) -> Result<(SocketAddr, StatusCode, Bytes), HealthError> {
     let AdminClient { address, token } = admin.resolve_for_health()?;
-    let asked = runtime()?.block_on(async {
-        let asked = client::get_as(token.as_ref(), address, path);
-        timeout(AT_MOST, asked).await
+    let result = runtime()?.block_on(async {
+        let result = client::get_as(token.as_ref(), address, path);
+        timeout(TIMEOUT, result).await
     });
-    let (status, body) = asked.map_err(|_| HealthError::Late(address))??;
+    let (status, body) = result.map_err(|_| HealthError::Late(address))??;
     Ok((address, status, body))
 }
 
@@ -92,55 +93,59 @@ fn is_live(admin: &AdminAddress, out: &mut dyn Write) -> Result<(), HealthError>
     }
 }
 
-fn ask(admin: &AdminAddress) -> Result<ReadinessReport, HealthError> {
+fn fetch_readiness(admin: &AdminAddress) -> Result<ReadinessReport, HealthError> {
     let (address, status, body) = get(admin, "/readyz")?;
     match (status, serde_json::from_slice::<Value>(&body)) {
-        (StatusCode::OK, Ok(says)) => Ok(ReadinessReport {
+        (StatusCode::OK, Ok(response_body)) => Ok(ReadinessReport {
             is_ready: true,
-            says,
+            body: response_body,
         }),
-        (StatusCode::SERVICE_UNAVAILABLE, Ok(says)) => Ok(ReadinessReport {
+        (StatusCode::SERVICE_UNAVAILABLE, Ok(response_body)) => Ok(ReadinessReport {
             is_ready: false,
-            says,
+            body: response_body,
         }),
         _ => Err(HealthError::Foreign(address, status, "/readyz")),
     }
 }
 
 /// Prints whether the gateway is ready, and warns about problems that do not affect readiness.
-fn tell(
-    answer: &ReadinessReport,
+fn print_report(
+    report: &ReadinessReport,
     json: bool,
     out: &mut dyn Write,
     err: &mut dyn Write,
 ) -> Result<(), HealthError> {
     if json {
-        writeln!(out, "{}", answer.says)?;
+        writeln!(out, "{}", report.body)?;
     } else {
-        if answer.is_ready {
+        if report.is_ready {
             writeln!(out, "ready")?;
         }
-        for warning in warnings(&answer.says, answer.is_ready) {
+        for warning in warnings(&report.body, report.is_ready) {
             writeln!(err, "warning: {warning}")?;
         }
     }
-    if answer.is_ready {
+    if report.is_ready {
         Ok(())
     } else {
-        Err(HealthError::NotReady(reason(&answer.says)))
+        Err(HealthError::NotReady(reason(&report.body)))
     }
 }
 
 /// Returns the problems that an operator should fix although they do not affect readiness: the `troubles` of a ready
 /// gateway, a rejected reload, unavailable sources and destinations, and sources whose events can be forged.
-fn warnings(says: &Value, is_ready: bool) -> Vec<String> {
-    let mut warnings = if is_ready { troubles(says) } else { Vec::new() };
-    if let Some(refused) = says["refused_change"].as_str() {
+fn warnings(body: &Value, is_ready: bool) -> Vec<String> {
+    let mut warnings = if is_ready {
+        health_problems(body)
+    } else {
+        Vec::new()
+    };
+    if let Some(refused) = body["refused_change"].as_str() {
         warnings.push(format!(
             "the gateway rejected a change to its files and is still using the previous configuration:\n{refused}"
         ));
     }
-    for source in says["unavailable_sources"].as_array().into_iter().flatten() {
+    for source in body["unavailable_sources"].as_array().into_iter().flatten() {
         let text = |name: &str| source[name].as_str().unwrap_or("?");
         warnings.push(format!(
             "the source {}/{} is unavailable: {}",
@@ -149,7 +154,7 @@ fn warnings(says: &Value, is_ready: bool) -> Vec<String> {
             text("reason")
         ));
     }
-    for destination in says["unavailable_destinations"]
+    for destination in body["unavailable_destinations"]
         .as_array()
         .into_iter()
         .flatten()
@@ -161,7 +166,7 @@ fn warnings(says: &Value, is_ready: bool) -> Vec<String> {
             text("error")
         ));
     }
-    for source in says["forgeable_sources"].as_array().into_iter().flatten() {
+    for source in body["forgeable_sources"].as_array().into_iter().flatten() {
         let text = |name: &str| source[name].as_str().unwrap_or("?");
         warnings.push(format!(
             "the source {}/{} lacks the option `{}`: {}",
@@ -174,21 +179,21 @@ fn warnings(says: &Value, is_ready: bool) -> Vec<String> {
     warnings
 }
 
-fn troubles(says: &Value) -> Vec<String> {
-    let troubles = says["troubles"].as_array().into_iter().flatten();
-    let troubles = troubles.filter_map(Value::as_str);
-    troubles.map(str::to_owned).collect()
+fn health_problems(body: &Value) -> Vec<String> {
+    let problems = body["troubles"].as_array().into_iter().flatten();
+    let problems = problems.filter_map(Value::as_str);
+    problems.map(str::to_owned).collect()
 }
 
 /// Returns the reason why the gateway is not ready. If it reports no problems, it is shutting down.
-fn reason(says: &Value) -> String {
-    if says.get("troubles").is_none() {
+fn reason(body: &Value) -> String {
+    if body.get("troubles").is_none() {
         return "the reason is shown only to clients that send `admin.token`".into();
     }
-    let troubles = troubles(says);
-    if troubles.is_empty() {
+    let problems = health_problems(body);
+    if problems.is_empty() {
         "it is draining".into()
     } else {
-        troubles.join("; ")
+        problems.join("; ")
     }
 }

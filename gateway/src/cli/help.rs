@@ -554,23 +554,26 @@ mod tests {
 
     use crate::cli::Cli;
 
-    fn every(command: &Command, path: &str, each: &mut dyn FnMut(&str, &Command)) {
+    fn visit_commands(command: &Command, path: &str, each: &mut dyn FnMut(&str, &Command)) {
         each(path, command);
         for below in command.get_subcommands() {
-            every(below, &format!("{path} {}", below.get_name()), each);
+            visit_commands(below, &format!("{path} {}", below.get_name()), each);
         }
     }
 
     #[test]
     fn every_help_has_examples_of_its_own_command_and_exit_codes() {
         let mut seen = 0;
-        every(&Cli::command(), "hookgate", &mut |path, command| {
+        visit_commands(&Cli::command(), "hookgate", &mut |path, command| {
             let help = command.get_after_help().map(ToString::to_string);
             let help = help.unwrap_or_else(|| panic!("`{path} --help` ends without examples"));
             assert!(help.contains("Examples:\n"), "{path}: {help}");
             assert!(help.contains("Exit codes:\n  0 "), "{path}: {help}");
-            let own = path.trim_start_matches("hookgate ");
-            assert!(path == "hookgate" || help.contains(own), "{path}: {help}");
+            let subcommand = path.trim_start_matches("hookgate ");
+            assert!(
+                path == "hookgate" || help.contains(subcommand),
+                "{path}: {help}"
+            );
             seen += 1;
         });
         assert!(seen > 20, "{seen} commands");

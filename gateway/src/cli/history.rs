@@ -107,7 +107,7 @@ impl SourceFilter {
 
 fn open(file: &ConfigFile) -> Result<HistoryStore, AdminClientError> {
     let Some(settings) = running_history(&file.config)? else {
-        let mut problems = Problems::of(&file.config);
+        let mut problems = Problems::for_file(&file.config);
         let problem = Problem::error(KeyPath::new(&["history"]), "the history is off");
         problems.add(problem.hint("add a [history] section; events are recorded from then on"));
         return Err(AdminClientError::Config(problems));
@@ -126,17 +126,23 @@ impl HistoryCommand {
 pub(super) fn run(command: &HistoryCommand, out: &mut dyn Write, err: &mut dyn Write) -> u8 {
     let result = match command {
         HistoryCommand::Search(search) => search.run(out, err),
-        HistoryCommand::Show { id, within, json } => show(id, within, *json, out, err),
+        HistoryCommand::Show {
+            id,
+            within: source_filter,
+            json,
+        } => show(id, source_filter, *json, out, err),
         HistoryCommand::Replay(replay) => replay.run(out, err),
         HistoryCommand::Export(events) => export::run(events, out, err),
         HistoryCommand::Erase {
             id: Some(id),
-            within,
+            within: source_filter,
             ..
-        } => erase_event(id, within, out, err),
+        } => erase_event(id, source_filter, out, err),
         HistoryCommand::Erase {
-            id: None, within, ..
-        } => erase_tenant(within, out, err),
+            id: None,
+            within: source_filter,
+            ..
+        } => erase_tenant(source_filter, out, err),
     };
     exit_code(result, err)
 }
@@ -145,10 +151,10 @@ pub(super) fn run(command: &HistoryCommand, out: &mut dyn Write, err: &mut dyn W
 fn find(
     store: &mut HistoryStore,
     id: &str,
-    within: &SourceFilter,
+    source_filter: &SourceFilter,
     err: &mut dyn Write,
 ) -> Result<(Vec<Timeline>, usize), AdminClientError> {
-    let found = store.timelines(id, &within.filter(), MAX_TIMELINES)?;
+    let found = store.timelines(id, &source_filter.filter(), MAX_TIMELINES)?;
     if !found.0.is_empty() {
         return Ok(found);
     }
@@ -169,12 +175,12 @@ fn find(
 /// Returns the source and the message of the only event with this id.
 pub(super) fn stored_message(
     id: &str,
-    within: &SourceFilter,
+    source_filter: &SourceFilter,
     err: &mut dyn Write,
 ) -> Result<(String, Message), AdminClientError> {
     let absent = |message: &str| AdminClientError::Absent(message.into());
-    let mut store = within.open()?;
-    let (timelines, _) = find(&mut store, id, within, err)?;
+    let mut store = source_filter.open()?;
+    let (timelines, _) = find(&mut store, id, source_filter, err)?;
     let mut events = timelines.into_iter().filter_map(|timeline| timeline.event);
     let event = events
         .next()
@@ -191,12 +197,12 @@ pub(super) fn stored_message(
 
 fn show(
     id: &str,
-    within: &SourceFilter,
+    source_filter: &SourceFilter,
     json: bool,
     out: &mut dyn Write,
     err: &mut dyn Write,
 ) -> Result<(), AdminClientError> {
-    let (timelines, total) = find(&mut within.open()?, id, within, err)?;
+    let (timelines, total) = find(&mut source_filter.open()?, id, source_filter, err)?;
     if json {
         let all = serde_json::json!({ "timelines": timelines, "total": total });
         return Ok(write_json(&all, out)?);
@@ -220,12 +226,12 @@ fn show(
 
 fn erase_event(
     id: &str,
-    within: &SourceFilter,
+    source_filter: &SourceFilter,
     out: &mut dyn Write,
     err: &mut dyn Write,
 ) -> Result<(), AdminClientError> {
-    let mut store = within.open()?;
-    let (timelines, _) = find(&mut store, id, within, err)?;
+    let mut store = source_filter.open()?;
+    let (timelines, _) = find(&mut store, id, source_filter, err)?;
     let source = &timelines[0].source;
     if let Some(other) = timelines.iter().find(|timeline| timeline.source != *source) {
         let source = escape::line(source);
@@ -243,14 +249,14 @@ fn erase_event(
 }
 
 fn erase_tenant(
-    within: &SourceFilter,
+    source_filter: &SourceFilter,
     out: &mut dyn Write,
     err: &mut dyn Write,
 ) -> Result<(), AdminClientError> {
-    let tenant = within.tenant.as_deref().unwrap_or_default();
+    let tenant = source_filter.tenant.as_deref().unwrap_or_default();
     let mut line = progress::Progress::new(err);
     let progress = move |erased| line.show(|| format!("{} erased so far", count(erased, "event")));
-    let erased = within
+    let erased = source_filter
         .open()?
         .erase_tenant(tenant, SystemClock.wall_ms(), progress)?;
     Ok(writeln!(
@@ -293,13 +299,13 @@ fn warn_of_gaps(gaps: &[Gap], err: &mut dyn Write) -> io::Result<()> {
         )?;
     }
     for gap in latest {
-        let effect = match gap.lost {
+        let description = match gap.lost {
             0 => "the store was unavailable, and records were written late".to_owned(),
             lost => format!("{} could not be written", count(lost, "record")),
         };
         writeln!(
             err,
-            "warning: the history has a gap from {} to {}: {effect}",
+            "warning: the history has a gap from {} to {}: {description}",
             time(gap.from),
             time(gap.to)
         )?;

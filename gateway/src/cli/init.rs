@@ -16,7 +16,7 @@ use hookgate_settings::Severity;
 use hookgate_settings::secret::Environment;
 use zeroize::Zeroizing;
 
-use super::told;
+use super::report_result;
 use template::Template;
 
 /// The arguments of `init`.
@@ -66,7 +66,7 @@ pub(super) fn run(init: &InitCommand, out: &mut dyn Write, err: &mut dyn Write) 
         let files = write(&template)?;
         print(&template, &files, out).map_err(|error| format!("cannot write the output: {error}"))
     });
-    told(result.map(|()| super::OK), err)
+    report_result(result.map(|()| super::OK), err)
 }
 
 impl InitCommand {
@@ -87,7 +87,7 @@ impl InitCommand {
                 "there is no built-in provider {wanted:?}\nhint: {hint}"
             ));
         };
-        let is_given = |name: &str| self.options.iter().any(|(given, _)| given == name);
+        let is_given = |name: &str| self.options.iter().any(|(key, _)| key == name);
         let missing = manifest.options.iter().filter(|option| {
             option.required && option.default.is_none() && !is_given(&option.name)
         });
@@ -143,7 +143,7 @@ fn write(template: &Template<'_>) -> Result<Vec<FileOutcome>, String> {
                     .hint
                     .as_ref()
                     .map_or_else(String::new, |hint| format!("\nhint: {hint}"));
-                format!("{flag}: {}{hint}", problem.what)
+                format!("{flag}: {}{hint}", problem.message)
             });
         return Err(errors.collect::<Vec<_>>().join("\n"));
     }
@@ -238,10 +238,10 @@ fn print(template: &Template<'_>, files: &[FileOutcome], out: &mut dyn Write) ->
         ("hookgate check", "reports what is still missing")
     };
     writeln!(out, "\nNext{named}:")?;
-    for (command, effect) in [steps[0], test, steps[1]] {
+    for (command, explanation) in [steps[0], test, steps[1]] {
         writeln!(
             out,
-            "  {command:<width$}   {effect}",
+            "  {command:<width$}   {explanation}",
             width = test.0.len().max(20)
         )?;
     }

@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn a_bad_command_line_says_how_its_refusal_is_to_look() {
+    fn an_invalid_command_line_still_selects_the_error_format() {
         assert!(wants_json(["hookgate", "--log-format", "json", "sevre"]));
         assert!(wants_json(["hookgate", "sevre", "--log-format=json"]));
         assert!(!wants_json(["hookgate", "--log-format", "text", "json"]));

@@ -26,7 +26,7 @@ const PAGE: usize = 20;
 /// Interval between polls for new events, and between attempts to connect to an application that is not running.
 const POLL: Duration = Duration::from_millis(100);
 /// Maximum number of characters shown from the application's error response.
-const MOST_SHOWN: usize = 200;
+const MAX_SHOWN: usize = 200;
 
 /// The arguments of `listen`.
 #[derive(Debug, clap::Args)]
@@ -76,10 +76,10 @@ struct ListedEvent {
 
 /// Runs until the process is terminated or the output is closed.
 pub(super) fn run(listen: &ListenCommand, out: &mut dyn Write, err: &mut dyn Write) -> u8 {
-    let ended = listen
+    let result = listen
         .prepare(out)
         .and_then(|mut it| runtime()?.block_on(it.follow(listen.after)));
-    exit_code(ended, err)
+    exit_code(result, err)
 }
 
 impl ListenCommand {
@@ -89,11 +89,11 @@ impl ListenCommand {
     ) -> Result<EventForwarder<'a>, AdminClientError> {
         // With `--admin` no configuration is loaded, so the source's name cannot be validated.
         if let (Some(named), Some(loaded)) = (self.source.as_deref(), self.admin.configuration()?) {
-            let known = source::meant(Some(named), &loaded.settings);
+            let known = source::resolve_name(Some(named), &loaded.settings);
             known.map_err(AdminClientError::other)?;
         }
         let to = self.to.as_deref().map(|url| {
-            let parsed = Endpoint::of_url(url, None);
+            let parsed = Endpoint::from_url(url, None);
             let parsed = parsed
                 .and_then(|(to, target)| Ok((to, target.parse().map_err(|_| UrlError::Form)?)));
             parsed.map_err(|error| {
@@ -123,7 +123,7 @@ struct EventForwarder<'a> {
 impl EventForwarder<'_> {
     async fn follow(&mut self, after: Option<u64>) -> Result<(), AdminClientError> {
         let mut cursor = self.begin(after).await?;
-        let filter = super::events::EventFilter::of_source(self.command.source.clone()).query();
+        let filter = super::events::EventFilter::for_source(self.command.source.clone()).query();
         let mut is_away = false;
         loop {
             let page = match self.page(cursor.after, &filter).await {
@@ -170,12 +170,16 @@ impl EventForwarder<'_> {
             page = self.page(page.next, "&id=").await?;
         }
         let cursor = QueueCursor::new(after.unwrap_or(page.next), page.run, SystemClock.wall_ms());
-        let of = self.command.source.as_deref().unwrap_or("all sources");
+        let source_label = self.command.source.as_deref().unwrap_or("all sources");
         let to = self
             .to
             .as_ref()
             .map(|(to, _)| format!(", which go to {to}"));
-        writeln!(self.out, "ready: events of {of}{}", to.unwrap_or_default())?;
+        writeln!(
+            self.out,
+            "ready: events of {source_label}{}",
+            to.unwrap_or_default()
+        )?;
         if after.is_none() && page.total > 0 {
             writeln!(
                 self.out,
@@ -202,7 +206,7 @@ impl EventForwarder<'_> {
                 failed => {
                     let cause = failed
                         .map_or_else(|error| error.to_string(), |(status, _)| status.to_string());
-                    return self.say(&format!(
+                    return self.print_line(&format!(
                         "{sequence}  skipped: the payload store did not return {}: {cause}",
                         at.key
                     ));
@@ -211,7 +215,7 @@ impl EventForwarder<'_> {
         }
         let event = match Received::read(&message) {
             Ok(event) => event,
-            Err(error) => return self.say(&format!("{sequence}  skipped: {error}")),
+            Err(error) => return self.print_line(&format!("{sequence}  skipped: {error}")),
         };
         let Received {
             tenant,
@@ -221,7 +225,7 @@ impl EventForwarder<'_> {
             body,
             ..
         } = &event;
-        self.say(&format!(
+        self.print_line(&format!(
             "{sequence}  {tenant}/{source}  {kind}  {id}  {} bytes",
             body.len()
         ))?;
@@ -247,10 +251,10 @@ impl EventForwarder<'_> {
         };
         let head = match forwarding.request(event, &target) {
             Ok(head) => head,
-            Err(error) => return self.say(&format!("  not sent: {error}")),
+            Err(error) => return self.print_line(&format!("  not sent: {error}")),
         };
         let body = bytes::Bytes::copy_from_slice(&event.body);
-        let mut is_told = false;
+        let mut is_reported = false;
         let failure = loop {
             match client::deliver(
                 &to,
@@ -262,18 +266,21 @@ impl EventForwarder<'_> {
             .await
             {
                 Ok(reply) if reply.status.is_success() => {
-                    return self.say(&format!("  -> {}", reply.status));
+                    return self.print_line(&format!("  -> {}", reply.status));
                 }
                 Ok(reply) => {
-                    let says = String::from_utf8_lossy(&reply.body);
-                    let says: String = says.trim().chars().take(MOST_SHOWN).collect();
-                    break format!("{} {says}", reply.status);
+                    let response_body = String::from_utf8_lossy(&reply.body);
+                    let response_body: String =
+                        response_body.trim().chars().take(MAX_SHOWN).collect();
+                    break format!("{} {response_body}", reply.status);
                 }
-                Err(ClientError::Answer { reason, .. }) => break format!("no response: {reason}"),
-                Err(ClientError::Connect { .. }) if is_told => sleep(POLL).await,
+                Err(ClientError::NoResponse { reason, .. }) => {
+                    break format!("no response: {reason}");
+                }
+                Err(ClientError::Connect { .. }) if is_reported => sleep(POLL).await,
                 Err(ClientError::Connect { .. }) => {
-                    is_told = true;
-                    self.say(&format!(
+                    is_reported = true;
+                    self.print_line(&format!(
                         "  cannot connect to {to}: waiting for the application"
                     ))?;
                 }
@@ -281,12 +288,12 @@ impl EventForwarder<'_> {
         };
         let failure = failure.trim_end();
         let before = sequence.saturating_sub(1);
-        self.say(&format!(
+        self.print_line(&format!(
             "  -> {failure}; `--after {before}` sends it again"
         ))
     }
 
-    fn say(&mut self, line: &str) -> Result<(), AdminClientError> {
+    fn print_line(&mut self, line: &str) -> Result<(), AdminClientError> {
         Ok(writeln!(self.out, "{}", escape::line(line))?)
     }
 }

@@ -6,21 +6,21 @@ use std::io::{self, ErrorKind, Write};
 /// completion, keeps its exit code and reports no write error.
 pub(super) struct IgnoreBrokenPipe<'a> {
     out: &'a mut dyn Write,
-    is_left: bool,
+    is_closed: bool,
 }
 
 impl<'a> IgnoreBrokenPipe<'a> {
-    pub(super) fn of(out: &'a mut dyn Write) -> Self {
+    pub(super) fn new(out: &'a mut dyn Write) -> Self {
         Self {
             out,
-            is_left: false,
+            is_closed: false,
         }
     }
 
     fn take<T>(&mut self, result: io::Result<T>, instead: T) -> io::Result<T> {
         match result {
             Err(error) if error.kind() == ErrorKind::BrokenPipe => {
-                self.is_left = true;
+                self.is_closed = true;
                 Ok(instead)
             }
             other => other,
@@ -30,7 +30,7 @@ impl<'a> IgnoreBrokenPipe<'a> {
 
 impl Write for IgnoreBrokenPipe<'_> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        if self.is_left {
+        if self.is_closed {
             return Ok(bytes.len());
         }
         let written = self.out.write(bytes);
@@ -38,7 +38,7 @@ impl Write for IgnoreBrokenPipe<'_> {
     }
 
     fn flush(&mut self) -> io::Result<()> {
-        if self.is_left {
+        if self.is_closed {
             return Ok(());
         }
         let flushed = self.out.flush();
@@ -82,13 +82,17 @@ mod tests {
     }
 
     #[test]
-    fn a_reader_that_leaves_is_no_error_and_other_failures_are() {
+    fn a_broken_pipe_is_ignored_and_other_errors_are_not() {
         let mut head = ClosingPipe(3);
-        let mut out = IgnoreBrokenPipe::of(&mut head);
+        let mut out = IgnoreBrokenPipe::new(&mut head);
         for _ in 0..3 {
             out.write_all(b"ab").unwrap();
             out.flush().unwrap();
         }
-        assert!(IgnoreBrokenPipe::of(&mut FullDisk).write_all(b"a").is_err());
+        assert!(
+            IgnoreBrokenPipe::new(&mut FullDisk)
+                .write_all(b"a")
+                .is_err()
+        );
     }
 }

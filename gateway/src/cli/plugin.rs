@@ -198,10 +198,10 @@ pub fn run(
             request,
             secret,
             out: to,
-            upon,
+            upon: base,
             ..
         } => preset::make(
-            &preset::PresetRequest::new(name, request, secret, to, upon),
+            &preset::PresetRequest::new(name, request, secret, to, base),
             out,
         ),
         PluginCommand::Build { directory, out: to } => {
@@ -209,27 +209,29 @@ pub fn run(
             build_plugins(&directory, &to, out, err)
         }
         PluginCommand::Export(command) => command.run(out),
-        PluginCommand::Inspect { file, upon, limits } => {
-            inspect_file(&file, &upon, limits, out, err)
-        }
+        PluginCommand::Inspect {
+            file,
+            upon: base,
+            limits,
+        } => inspect_file(&file, &base, limits, out, err),
         PluginCommand::Bench {
             file,
-            upon,
+            upon: base,
             vectors,
             options,
             limits,
         } => {
             let presets = options.as_deref().map(vectors::read_options).transpose()?;
             let vectors = vectors.as_deref().map(vectors::read).transpose()?;
-            let given = PluginFile::read(&file)?;
+            let plugin_file = PluginFile::read(&file)?;
             let vectors = vectors.unwrap_or_default();
             let presets = presets.unwrap_or_default();
-            let loaded = bench::LoadedPlugin::of(&given, &upon, limits)?;
+            let loaded = bench::LoadedPlugin::new(&plugin_file, &base, limits)?;
             bench::run(&loaded, &vectors, &presets, out)
         }
         PluginCommand::Test {
             file,
-            upon,
+            upon: base,
             vectors,
             config,
             options,
@@ -243,29 +245,29 @@ pub fn run(
             let presets = options.as_deref().map(vectors::read_options);
             let presets = presets.transpose()?.unwrap_or_default();
             let mut vectors = vectors::read(&vectors.unwrap_or_default())?;
-            let given = PluginFile::read(&file)?;
-            let plugin = given.load_any(&upon, limits)?;
+            let plugin_file = PluginFile::read(&file)?;
+            let plugin = plugin_file.load_any(&base, limits)?;
             recorded::configure(&mut vectors, plugin.manifest(), &config.config)?;
             let test = VectorTest {
                 plugin: &plugin,
                 vectors: &vectors,
                 presets: &presets,
             };
-            test.tell(&test.run(given.is_preset())?, explain, out)
+            test.print_report(&test.run(plugin_file.is_preset())?, explain, out)
         }
     }
 }
 
 fn inspect_file(
     file: &Path,
-    upon: &BasePluginArgs,
+    base: &BasePluginArgs,
     limits: RuntimeLimits,
     out: &mut dyn Write,
     err: &mut dyn Write,
 ) -> Result<CommandOutcome, PluginCommandError> {
-    let given = PluginFile::read(file)?;
-    let digest = crypto::sha256(&given.bytes);
-    let finding = inspect(&given.load_any(upon, limits)?, out, err)?;
+    let plugin_file = PluginFile::read(file)?;
+    let digest = crypto::sha256(&plugin_file.bytes);
+    let finding = inspect(&plugin_file.load_any(base, limits)?, out, err)?;
     writeln!(out, "{:18}{}", "SHA-256", HEXLOWER.encode(&digest))?;
     Ok(finding)
 }
@@ -291,12 +293,12 @@ fn create(
         )?;
     } else {
         scaffold::write(at, name, like)?;
-        say_next(at, name, out)?;
+        print_next_steps(at, name, out)?;
     }
     Ok(CommandOutcome::Good)
 }
 
-fn say_next(at: &Path, name: &str, out: &mut dyn Write) -> io::Result<()> {
+fn print_next_steps(at: &Path, name: &str, out: &mut dyn Write) -> io::Result<()> {
     let at = at.display();
     writeln!(
         out,

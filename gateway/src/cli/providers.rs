@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 use super::admin_client::AdminClientError;
 
 /// Maximum width to which a column is padded. A longer cell shifts the rest of its own row only.
-const WIDEST: usize = 75;
+const MAX_WIDTH: usize = 75;
 
 /// The arguments of `providers`.
 #[derive(Debug, clap::Args)]
@@ -37,7 +37,7 @@ pub(super) fn run(command: &ProvidersCommand, out: &mut dyn Write) -> Result<(),
     let file = command.config.as_deref().or(default);
     let (directory, limits) = match file.filter(|_| command.plugins.is_none()) {
         None => {
-            let directory = PluginDirectory::of(Path::new(""), command.plugins.as_deref());
+            let directory = PluginDirectory::new(Path::new(""), command.plugins.as_deref());
             (directory, SandboxLimits::default())
         }
         Some(file) => {
@@ -85,7 +85,7 @@ fn write_json(
         .iter()
         .map(|manifest| provider(manifest, registry.file(&manifest.name)))
         .collect();
-    let refused: Vec<_> = registry.refused.iter().map(ToString::to_string).collect();
+    let refused: Vec<_> = registry.rejected.iter().map(ToString::to_string).collect();
     writeln!(
         out,
         "{}",
@@ -103,7 +103,7 @@ fn provider(manifest: &Manifest, file: Option<&Path>) -> Value {
         "documentation": manifest.documentation,
         "known_by": manifest.evidence.map(Evidence::name),
         "checked": manifest.checked,
-        "event": manifest.known_by(),
+        "event": manifest.describe_event_id(),
         "identity": manifest.identity(),
         "not_signed": manifest.not_signed(),
         "ordering_key": manifest.default_key(),
@@ -144,7 +144,9 @@ fn write_table(
     .map(str::to_owned);
     let rows: Vec<_> = std::iter::once(head).chain(rows).collect();
     let width = |column: usize| rows.iter().map(|row| row[column].len()).max().unwrap_or(0);
-    let widths: Vec<_> = (0..rows[0].len()).map(|at| width(at).min(WIDEST)).collect();
+    let widths: Vec<_> = (0..rows[0].len())
+        .map(|at| width(at).min(MAX_WIDTH))
+        .collect();
     for row in &rows {
         let cells = row
             .iter()
@@ -153,7 +155,7 @@ fn write_table(
         let line: String = cells.collect();
         writeln!(out, "{}", line.trim_end())?;
     }
-    for refused in &registry.refused {
+    for refused in &registry.rejected {
         writeln!(out, "{refused}")?;
     }
     Ok(())

@@ -19,7 +19,7 @@ use hookgate_settings::secret::SecretRef;
 use hookgate_settings::settings::QUEUE_LISTEN;
 
 use super::admin_client::exit_code;
-use super::{CONFIG, ConfigFile, OK, help, told};
+use super::{CONFIG, ConfigFile, OK, help, report_result};
 
 /// The subcommands of `queue`.
 #[derive(Debug, Subcommand)]
@@ -75,7 +75,7 @@ pub(super) fn run(command: &QueueCommand, out: &mut dyn Write, err: &mut dyn Wri
         return CONFIG;
     }
     let result = new_key(id.as_deref(), &file.config, &settings, out, err);
-    told(result.map(|()| OK), err)
+    report_result(result.map(|()| OK), err)
 }
 
 fn new_key(
@@ -88,7 +88,7 @@ fn new_key(
     let listener = settings.consumers.as_ref();
     let none = BTreeMap::new();
     let configured = listener.map_or(&none, |listener| &listener.access_keys);
-    let place_of = |id: &str| {
+    let reference_for = |id: &str| {
         let beside =
             || SecretRef::File(hookgate_settings::directory_of(config).join(format!("{id}.key")));
         configured.get(id).cloned().unwrap_or_else(beside)
@@ -97,15 +97,15 @@ fn new_key(
     let id = id.map(str::to_owned).or_else(|| {
         let known = configured.keys().filter_map(|id| key_id(id).ok());
         let mut ids = known.chain((1..u32::MAX).map(|n| format!("consumer-{n}")));
-        ids.find(|id| !exists(&place_of(id), &fetched))
+        ids.find(|id| !exists(&reference_for(id), &fetched))
     });
     let id = id.unwrap_or_default();
-    let place = place_of(&id);
-    if exists(&place, &fetched) {
-        return Err(KeysError::Exists(id, place));
+    let reference = reference_for(&id);
+    if exists(&reference, &fetched) {
+        return Err(KeysError::Exists(id, reference));
     }
     let secret = new_secret().ok_or(KeysError::Random)?;
-    match &place {
+    match &reference {
         SecretRef::File(path) => {
             store_secret(path, &secret).map_err(|error| KeysError::File(path.clone(), error))?;
             writeln!(err, "# The secret of `{id}` is in {}.", path.display())?;
@@ -116,7 +116,7 @@ fn new_key(
         )?,
         SecretRef::Aws(_) | SecretRef::Stored(_) => writeln!(
             err,
-            "# The secret was not stored. Store the value of $AWS_SECRET_ACCESS_KEY in {place}."
+            "# The secret was not stored. Store the value of $AWS_SECRET_ACCESS_KEY in {reference}."
         )?,
     }
     if !configured.contains_key(&id) {
@@ -140,10 +140,12 @@ fn new_key(
     Ok(exports(&id, &secret, settings, out)?)
 }
 
-fn exists(place: &SecretRef, fetched: &AwsEnvironment) -> bool {
-    match place {
+fn exists(reference: &SecretRef, fetched: &AwsEnvironment) -> bool {
+    match reference {
         SecretRef::File(path) => path.exists(),
-        SecretRef::Env(_) | SecretRef::Aws(_) | SecretRef::Stored(_) => place.read(fetched).is_ok(),
+        SecretRef::Env(_) | SecretRef::Aws(_) | SecretRef::Stored(_) => {
+            reference.read(fetched).is_ok()
+        }
     }
 }
 

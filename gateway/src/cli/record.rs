@@ -89,7 +89,7 @@ impl RecordCommand {
         let mut keeper = RecordingWriter {
             files: files.map_err(|error| RecordError::Folder(self.out.clone(), error))?,
             providers,
-            left: self.limit,
+            remaining: self.limit,
         };
         let at = listener.local_addr()?;
         let folder = self.out.display();
@@ -114,7 +114,7 @@ impl RecordCommand {
                 RecorderEvent::Passed(exchange, _) => keeper.keep(exchange),
                 RecorderEvent::Unread(path, status) => format!(
                     "{}  {status}  not saved: the body exceeded `server.max_body` or `server.body_timeout`",
-                    shown(path)
+                    display_target(path)
                 ),
             };
             writeln!(out, "{}", escape::line(&line))?;
@@ -125,7 +125,7 @@ impl RecordCommand {
     /// Returns the provider name of each recorded source, keyed by TENANT/SOURCE.
     fn providers(&self, settings: &Settings) -> Result<BTreeMap<String, String>, SourceError> {
         let named = self.source.as_deref();
-        let only = named.map(|named| source::meant(Some(named), settings));
+        let only = named.map(|named| source::resolve_name(Some(named), settings));
         let only = only.transpose()?;
         let all = settings.sources.iter();
         let all = all.map(|it| (format!("{}/{}", it.tenant, it.name), it.plugin.clone()));
@@ -138,22 +138,22 @@ struct RecordingWriter {
     files: Recordings,
     providers: BTreeMap<String, String>,
     /// The number of files that may still be written.
-    left: usize,
+    remaining: usize,
 }
 
 impl RecordingWriter {
     /// Saves a delivery, and returns an output line with the gateway's status and the file name, or the reason for not
     /// saving.
     fn keep(&mut self, exchange: &Exchange) -> String {
-        let answer = match &exchange.reply {
+        let response = match &exchange.reply {
             Ok(reply) => reply.status.to_string(),
             Err(error) => format!("503 ({})", error.to_string().replace("\nhint: ", "; ")),
         };
         let kept = self.write(exchange);
-        let kept = kept.unwrap_or_else(|why| format!("not saved: {why}"));
+        let kept = kept.unwrap_or_else(|reason| format!("not saved: {reason}"));
         let method = &exchange.method;
-        let path = shown(&exchange.target);
-        format!("{method} {path}  {answer}  {kept}")
+        let path = display_target(&exchange.target);
+        format!("{method} {path}  {response}  {kept}")
     }
 
     fn write(&mut self, exchange: &Exchange) -> Result<String, String> {
@@ -161,11 +161,14 @@ impl RecordingWriter {
         let found = source.and_then(|source| self.providers.get_key_value(source));
         let (source, provider) =
             found.ok_or("the path matches no source that is being recorded")?;
-        let left = self.left.checked_sub(1).ok_or("`--limit` was reached")?;
+        let left = self
+            .remaining
+            .checked_sub(1)
+            .ok_or("`--limit` was reached")?;
         let written = self.files.write(source, provider, exchange);
         let path =
             written.map_err(|error| format!("cannot write the file: {}", io_reason(&error)))?;
-        self.left = left;
+        self.remaining = left;
         let mut headers = exchange.headers.iter();
         let changed = headers.find(|(_, it)| std::str::from_utf8(it.as_bytes()).is_err());
         let note = changed
@@ -175,6 +178,6 @@ impl RecordingWriter {
 }
 
 /// Returns only the part of the path that names the source, because the rest and the query may contain a token.
-fn shown(target: &str) -> String {
+fn display_target(target: &str) -> String {
     route(target).map_or("(no source)".into(), |(source, _)| format!("/in/{source}"))
 }

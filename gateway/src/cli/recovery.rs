@@ -114,7 +114,7 @@ fn run(
     err: &mut dyn Write,
     work: impl FnOnce(&Settings, &dyn RecoveryOutput) -> Result<&'static str, RecoveryError> + Send,
 ) -> u8 {
-    let began = Instant::now();
+    let started_at = Instant::now();
     let (sender, updates) = mpsc::channel::<RecoveryUpdate>();
     let sender = UpdateSender(sender);
     let result = thread::scope(|scope| {
@@ -137,7 +137,7 @@ fn run(
                         err,
                         "{}: {written} after {} s",
                         step.0,
-                        began.elapsed().as_secs()
+                        started_at.elapsed().as_secs()
                     );
                     let _ = err.flush();
                 }

@@ -210,12 +210,12 @@ fn show(reject: &Value, out: &mut dyn Write) -> io::Result<()> {
         line(&name, &clue)?;
     }
     if reject["explanation"].is_null() {
-        let why = "not diagnosed: there were too many rejections of this kind; `list` shows the diagnosed ones";
-        line("explanation", why)?;
+        let reason = "not diagnosed: there were too many rejections of this kind; `list` shows the diagnosed ones";
+        line("explanation", reason)?;
     }
     let request = &reject["request"];
     if request.is_null() {
-        let why = match reject["explanation"].is_null() {
+        let reason = match reject["explanation"].is_null() {
             _ if reject["metadata_only"] == true => {
                 "not kept: the source has `store_bodies = false`"
             }
@@ -224,7 +224,7 @@ fn show(reject: &Value, out: &mut dyn Write) -> io::Result<()> {
                 "not kept: this was a duplicate that waited for another delivery of the same event"
             }
         };
-        return line("request", why);
+        return line("request", reason);
     }
     let method = text(&request["method"]);
     let path = text(&request["path"]);
@@ -236,12 +236,12 @@ fn show(reject: &Value, out: &mut dyn Write) -> io::Result<()> {
         None => "not read, and its size was not declared".into(),
     };
     line("body", &escape::line(&body))?;
-    for (place, header) in items(&request["headers"]).enumerate() {
-        let title = if place == 0 { "headers" } else { "" };
+    for (index, header) in items(&request["headers"]).enumerate() {
+        let title = if index == 0 { "headers" } else { "" };
         line(title, &[text(&header[0]), text(&header[1])].join(": "))?;
     }
     match request["headers_left_out"].as_u64() {
-        Some(more @ 1..) => line("", &format!("and {more} more")),
+        Some(extra @ 1..) => line("", &format!("and {extra} more")),
         _ => Ok(()),
     }
 }

@@ -84,7 +84,7 @@ impl ReplayCommand {
         files.iter().try_for_each(|file| read(file).map(drop))?;
         let sources = self
             .sign
-            .then(|| ConfiguredSources::of(loaded))
+            .then(|| ConfiguredSources::new(loaded))
             .transpose()?;
         let runtime = runtime()?;
         let mut odd = 0;
@@ -109,7 +109,7 @@ impl ReplayCommand {
                     Expectation::Valid => !reply.status.is_success(),
                     Expectation::Invalid => {
                         !reply.status.is_client_error()
-                            && !says(&reply, RejectKind::MissingSignature)
+                            && !matches_reject_kind(&reply, RejectKind::MissingSignature)
                     }
                 });
             }
@@ -118,7 +118,8 @@ impl ReplayCommand {
     }
 
     fn hint(&self, reply: &BufferedResponse, expect: Expectation) -> Option<&'static str> {
-        let is_outdated = says(reply, RejectKind::Stale) || says(reply, RejectKind::BadSignature);
+        let is_outdated = matches_reject_kind(reply, RejectKind::Stale)
+            || matches_reject_kind(reply, RejectKind::BadSignature);
         if reply.headers.contains_key("hookgate-duplicate") {
             Some(
                 "the gateway has already accepted this event; run `hookgate claims forget` to have it queued again",
@@ -131,8 +132,8 @@ impl ReplayCommand {
     }
 }
 
-fn says(reply: &BufferedResponse, kind: RejectKind) -> bool {
-    reply.body == Outcome::Rejected(kind).answer(None).body
+fn matches_reject_kind(reply: &BufferedResponse, kind: RejectKind) -> bool {
+    reply.body == Outcome::Rejected(kind).into_response(None).body
 }
 
 /// Returns the requests in a file, each with its expected result.
@@ -174,7 +175,7 @@ fn signed(
     signed.map_err(|error| ReplayError::Sign {
         path: file.into(),
         reason: escape::line(&match error {
-            SampleError::Refused { reason, .. } => {
+            SampleError::Rejected { reason, .. } => {
                 format!("the plugin rejects the delivery: {reason}")
             }
             other => other.to_string(),

@@ -18,7 +18,7 @@ use hookgate_process::clock::{Clock, SystemClock};
 
 use super::admin_client::runtime;
 use super::source::{self, ConfiguredSources, SourceError};
-use super::{ConfigFile, FAILED, OK, told};
+use super::{ConfigFile, FAILED, OK, report_result};
 
 /// The arguments of `send`.
 #[derive(Debug, clap::Args)]
@@ -72,18 +72,18 @@ enum SendError {
 /// Sends the deliveries. Returns exit code 0 if every response had a 2xx status.
 pub(super) fn run(send: &SendCommand, out: &mut dyn Write, err: &mut dyn Write) -> u8 {
     let code = |is_accepted| if is_accepted { OK } else { FAILED };
-    told(send.run(out).map(code), err)
+    report_result(send.run(out).map(code), err)
 }
 
 impl SendCommand {
     fn run(&self, out: &mut dyn Write) -> Result<bool, SendError> {
         let mut loaded =
             hookgate_settings::open(&self.config.config).map_err(SourceError::Config)?;
-        let name = source::meant(self.source.as_deref(), &loaded.settings)?;
+        let name = source::resolve_name(self.source.as_deref(), &loaded.settings)?;
         // Drop the other sources, so that their secrets are not fetched.
         let all = Arc::make_mut(&mut loaded.settings.sources);
         all.retain(|source| format!("{}/{}", source.tenant, source.name) == name);
-        let sources = ConfiguredSources::of(&loaded)?;
+        let sources = ConfiguredSources::new(&loaded)?;
         let source = sources.get(&name)?;
         let to = source::gateway(self.to.as_deref(), &loaded.settings)?;
         let body = self.body.as_deref().map(read).transpose()?;
@@ -139,9 +139,9 @@ pub(super) async fn post(
 /// Prints the response's status, its `hookgate-*` and `retry-after` headers, and its body.
 pub(super) fn show(reply: &BufferedResponse, out: &mut dyn Write) -> io::Result<()> {
     writeln!(out, "{}", reply.status)?;
-    let tells = |name: &str| name.starts_with("hookgate-") || name == "retry-after";
+    let is_shown = |name: &str| name.starts_with("hookgate-") || name == "retry-after";
     for (name, value) in &reply.headers {
-        if tells(name.as_str()) {
+        if is_shown(name.as_str()) {
             writeln!(out, "{name}: {}", String::from_utf8_lossy(value.as_bytes()))?;
         }
     }

@@ -46,8 +46,8 @@ pub(super) fn run(serve: &ServeCommand, out: &mut dyn Write, err: &mut dyn Write
     let (code, message) = match served {
         Ok(()) => return OK,
         Err(ServiceError::Configuration(problems)) => (CONFIG, problems.to_string()),
-        Err(ServiceError::Failed(why)) => (FAILED, format!("error: {why}")),
-        Err(hurried @ ServiceError::Hurried) => (FAILED, hurried.to_string()),
+        Err(ServiceError::Failed(reason)) => (FAILED, format!("error: {reason}")),
+        Err(hurried @ ServiceError::ForcedShutdown) => (FAILED, hurried.to_string()),
     };
     let _ = writeln!(err, "{message}");
     code

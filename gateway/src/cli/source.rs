@@ -15,7 +15,7 @@ use hookgate_settings::tls::TlsListener;
 use hookgate_settings::{LoadedConfig, Problems, Settings};
 
 /// Maximum number of sources listed in the hint for an unknown source.
-const MOST_NAMED: usize = 20;
+const MAX_LISTED: usize = 20;
 
 /// An error in selecting or loading a source, or in locating its gateway.
 #[derive(Debug, thiserror::Error)]
@@ -27,7 +27,7 @@ pub enum SourceError {
     #[error("there is no source `{source}`\nhint: {hint}", source = .0, hint = .1)]
     Unknown(String, String),
     #[error("specify the source to send to, as TENANT/SOURCE\nhint: {0}")]
-    Which(String),
+    SourceRequired(String),
     #[error("the source is unavailable: {0}")]
     Unavailable(String),
     #[error("TLS: {0}")]
@@ -39,14 +39,17 @@ pub enum SourceError {
 }
 
 /// Returns the selected source as TENANT/SOURCE: `named` if given, or else the only configured source.
-pub(super) fn meant(named: Option<&str>, settings: &Settings) -> Result<String, SourceError> {
+pub(super) fn resolve_name(
+    named: Option<&str>,
+    settings: &Settings,
+) -> Result<String, SourceError> {
     let all = settings.sources.iter();
     let mut all: Vec<_> = all.map(|s| format!("{}/{}", s.tenant, s.name)).collect();
     match named {
         Some(named) if all.iter().any(|one| one == named) => Ok(named.into()),
         Some(named) => Err(SourceError::Unknown(named.into(), known(named, all))),
         None if all.len() == 1 => Ok(all.remove(0)),
-        None => Err(SourceError::Which(known("", all))),
+        None => Err(SourceError::SourceRequired(known("", all))),
     }
 }
 
@@ -54,31 +57,41 @@ pub(super) fn meant(named: Option<&str>, settings: &Settings) -> Result<String, 
 fn known(named: &str, mut all: Vec<String>) -> String {
     all.sort_unstable();
     let hint = nearest(named, "sources", all.iter().map(String::as_str));
-    if all.len() <= MOST_NAMED || !hint.starts_with("sources: ") {
+    if all.len() <= MAX_LISTED || !hint.starts_with("sources: ") {
         return hint;
     }
-    let more = all.len() - MOST_NAMED;
-    format!("sources: {}, and {more} more", all[..MOST_NAMED].join(", "))
+    let omitted = all.len() - MAX_LISTED;
+    format!(
+        "sources: {}, and {omitted} more",
+        all[..MAX_LISTED].join(", ")
+    )
 }
 
 /// Returns the endpoint at which the gateway receives deliveries: `to` if given, or else the configured listen address.
 pub(super) fn gateway(to: Option<&str>, settings: &Settings) -> Result<Endpoint, SourceError> {
-    let own = settings.own_certificate(TlsListener::Ingress);
+    let certificate = settings.own_certificate(TlsListener::Ingress);
     let proxy_protocol = to.is_none()
         && settings.proxies.proxy_protocol
         && settings
             .proxies
             .ranges
             .contains(connectable(settings.listen).ip());
-    let (url, own) = if let Some(to) = to {
+    let (url, certificate) = if let Some(to) = to {
         // `--to` may name a different gateway, so an unreadable local certificate is not an error.
-        (to.to_owned(), own.ok().flatten())
+        (to.to_owned(), certificate.ok().flatten())
     } else {
-        let own = own.map_err(|error| SourceError::Tls(error.to_string()))?;
-        let scheme = if own.is_some() { "https" } else { "http" };
-        (format!("{scheme}://{}", connectable(settings.listen)), own)
+        let certificate = certificate.map_err(|error| SourceError::Tls(error.to_string()))?;
+        let scheme = if certificate.is_some() {
+            "https"
+        } else {
+            "http"
+        };
+        (
+            format!("{scheme}://{}", connectable(settings.listen)),
+            certificate,
+        )
     };
-    match Endpoint::of_url(&url, own) {
+    match Endpoint::from_url(&url, certificate) {
         Ok((destination, target)) if target == "/" => Ok(Endpoint {
             proxy_protocol,
             ..destination
@@ -107,7 +120,7 @@ pub(super) struct UsableSource<'a> {
 
 impl<'a> ConfiguredSources<'a> {
     /// Compiles the plugins and reads the secrets.
-    pub(super) fn of(loaded: &'a LoadedConfig) -> Result<Self, SourceError> {
+    pub(super) fn new(loaded: &'a LoadedConfig) -> Result<Self, SourceError> {
         let sandbox = Sandbox::new(loaded.settings.plugin.clone())?;
         let (registry, _) = loaded.plugins(&sandbox);
         let clock: SharedClock = Arc::new(SystemClock);
@@ -129,7 +142,7 @@ impl<'a> ConfiguredSources<'a> {
     pub(super) fn find(&self, name: &str) -> Result<&Arc<Source>, SourceError> {
         let found = name.split_once('/');
         let Some(source) = found.and_then(|(tenant, name)| self.tenants.find(tenant, name)) else {
-            meant(Some(name), &self.loaded.settings)?;
+            resolve_name(Some(name), &self.loaded.settings)?;
             return Err(unexplained());
         };
         Ok(source)

@@ -44,8 +44,8 @@ pub(super) fn run(command: &StatusCommand, out: &mut dyn Write, err: &mut dyn Wr
 
 fn print(report: StatusReport, out: &mut dyn Write) -> io::Result<()> {
     writeln!(out, "{}", if report.ready { "ready" } else { "not ready" })?;
-    for trouble in &report.troubles {
-        writeln!(out, "problem: {}", escape::lines(trouble))?;
+    for problem in &report.troubles {
+        writeln!(out, "problem: {}", escape::lines(problem))?;
     }
     if let Some(refused) = &report.refused_change {
         writeln!(
@@ -194,7 +194,7 @@ fn print_table<const N: usize>(
     }
     match count.saturating_sub(MAX_ROWS) {
         0 => Ok(()),
-        more => writeln!(out, "and {more} more; `--json` lists all"),
+        extra => writeln!(out, "and {extra} more; `--json` lists all"),
     }
 }
 

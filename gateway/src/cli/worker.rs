@@ -94,7 +94,7 @@ fn located(loaded: &LoadedConfig, found: Vec<Problem>) -> CommandError {
 
 /// Fails if the parking store is known to be lost.
 fn expect_parking(loaded: &LoadedConfig, fetched: &AwsEnvironment) -> Result<(), CommandError> {
-    StorePair::of(&loaded.settings, fetched)
+    StorePair::from_settings(&loaded.settings, fetched)
         .map_or(Ok(()), |pair| pair.expect_parking())
         .map_err(|error| (FAILED, format!("error: {error}")))
 }
@@ -131,14 +131,14 @@ impl WorkerLocator for ConfigFile {
                         format!("error: there is no parking store in {path}\n{lost}"),
                     ));
                 }
-                let what = format!(
+                let message = format!(
                     "error: there is no parking store in {}
 \
                      hint: `hookgate serve` creates it when it starts with destinations; with Terraform, use the \
                      output `operator_configuration`; for a worker with its own worker.toml, use `hookgate-worker parked`",
                     directory.display()
                 );
-                return Err((CONFIG, what));
+                return Err((CONFIG, message));
             }
             Some(_) => {}
             None => fetched.fetch_secrets(settings, &sections.parking_references()),

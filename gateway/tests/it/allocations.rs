@@ -25,13 +25,13 @@ const MAX_BYTES: u64 = 25_500;
 const DELIVERIES: usize = 101;
 const SIGNATURE: &str = "x-hub-signature-256";
 /// A time limit that even a busy machine does not reach.
-const AMPLE: Duration = Duration::from_mins(1);
+const GENEROUS_TIMEOUT: Duration = Duration::from_mins(1);
 
 fn github(sandbox: &Sandbox, telemetry: &Telemetry) -> Arc<Source> {
     let mut shared = world::source(telemetry, "github", InFlightPolicy::Wait);
     let source = Arc::get_mut(&mut shared).unwrap();
-    source.policy.lease = AMPLE;
-    source.policy.answer_deadline = AMPLE;
+    source.policy.lease = GENEROUS_TIMEOUT;
+    source.policy.answer_deadline = GENEROUS_TIMEOUT;
     let Ok(ready) = &mut source.state else {
         panic!("the source is unavailable");
     };
@@ -51,7 +51,7 @@ fn an_accepted_delivery_stays_within_its_allocation_budget() {
         .unwrap();
     let _context = runtime.enter();
     let sandbox = Sandbox::new(SandboxLimits {
-        wall_clock: AMPLE,
+        wall_clock: GENEROUS_TIMEOUT,
         ..SandboxLimits::default()
     })
     .unwrap();

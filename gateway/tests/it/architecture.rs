@@ -212,8 +212,9 @@ fn no_type_name_is_defined_more_than_twice_in_a_crate() {
             }
         }
         assert!(!definitions.is_empty(), "{name}");
-        definitions
-            .retain(|defined, places| places.len() > 2 && !["Error", "Builder"].contains(defined));
+        definitions.retain(|defined, locations| {
+            locations.len() > 2 && !["Error", "Builder"].contains(defined)
+        });
         assert!(definitions.is_empty(), "{name}: {definitions:?}");
     }
 }

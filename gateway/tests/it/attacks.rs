@@ -71,20 +71,20 @@ fn forge(plugin: &WasmPlugin, signs_challenges: bool, token: &str) -> (Verdict, 
         None,
         "",
     );
-    let answer = plugin.handle(&challenge, &setup).unwrap().verdict;
-    let Verdict::Respond(response) = &answer else {
-        return (answer.clone(), answer);
+    let verdict = plugin.handle(&challenge, &setup).unwrap().verdict;
+    let Verdict::Respond(response) = &verdict else {
+        return (verdict.clone(), verdict);
     };
-    let answered: Value = serde_json::from_slice(&response.body).unwrap();
-    let signature = answered["response_token"].as_str().unwrap();
+    let response_json: Value = serde_json::from_slice(&response.body).unwrap();
+    let signature = response_json["response_token"].as_str().unwrap();
     let header = Some(("x-twitter-webhooks-signature", signature));
     let forged = delivery(Method::POST, "/in/acme/s", header, token);
     let setup = self::setup(plugin, signs_challenges);
-    (answer, plugin.handle(&forged, &setup).unwrap().verdict)
+    (verdict, plugin.handle(&forged, &setup).unwrap().verdict)
 }
 
 #[test]
-fn a_signed_challenge_is_no_event() {
+fn a_signed_challenge_is_not_accepted_as_an_event() {
     let plugin = shipped("x-twitter");
     let (longest, characters) = {
         let challenge = plugin.manifest().challenge.as_ref().unwrap();
@@ -93,10 +93,10 @@ fn a_signed_challenge_is_no_event() {
     assert!(characters.contains("A-Z"), "{characters}");
     for length in [longest, longest.div_ceil(2)] {
         let token = "Ab1".repeat(length)[..length].to_owned();
-        let (answer, forged) = forge(plugin, true, &token);
+        let (verdict, forged) = forge(plugin, true, &token);
         assert!(
-            matches!(answer, Verdict::Respond(_)),
-            "the provider gets its answer: {answer:?}"
+            matches!(verdict, Verdict::Respond(_)),
+            "the provider gets its answer: {verdict:?}"
         );
         assert!(matches!(forged, Verdict::Reject(_)), "{forged:?}");
         // A source that never signs challenges accepts the same signature, so the rejection above is due to the
@@ -106,8 +106,11 @@ fn a_signed_challenge_is_no_event() {
     }
     // The gateway never signs a value that could also be an event body.
     for token in ["%7B%22id%22%3A1%7D", &"a".repeat(longest + 1), "a.b"] {
-        let (answer, _) = forge(plugin, true, token);
-        assert!(matches!(answer, Verdict::Reject(_)), "{token}: {answer:?}");
+        let (verdict, _) = forge(plugin, true, token);
+        assert!(
+            matches!(verdict, Verdict::Reject(_)),
+            "{token}: {verdict:?}"
+        );
     }
 }
 
@@ -163,7 +166,7 @@ proptest! {
             setup.options.entry("public_key".into()).or_insert("pk".into());
             let handled = shipped(name).handle(&challenge(name, &text), &Arc::new(setup));
             let verdict = handled.unwrap().verdict;
-            let expected = match manifest.challenge.as_ref().unwrap().fits(text.as_bytes()) {
+            let expected = match manifest.challenge.as_ref().unwrap().matches(text.as_bytes()) {
                 true => matches!(verdict, Verdict::Respond(_)),
                 // A request with an empty challenge is treated as an unsigned delivery, not as a handshake.
                 false if text.is_empty() => matches!(verdict, Verdict::Reject(_)),
@@ -202,7 +205,7 @@ proptest! {
 /// Adyen joins the signed fields with colons and does not escape them. If a control character could take the place of a
 /// colon, a reader might split the fields differently than the signer did.
 #[test]
-fn a_control_character_in_a_signed_field_is_refused_whoever_signed_it() {
+fn a_control_character_in_a_signed_field_is_rejected_whoever_signed_it() {
     let plugin = shipped("adyen");
     let fields = [
         "pspReference",
@@ -216,16 +219,16 @@ fn a_control_character_in_a_signed_field_is_refused_whoever_signed_it() {
         for character in (0..=0x1f).chain([0x7f]).map(char::from).chain(['x']) {
             let mut item: BTreeMap<_, _> = fields.map(|name| (name, "a".to_owned())).into();
             item.insert(field, format!("a{character}b"));
-            let of = |name: &str| item[name].clone();
+            let item_field = |name: &str| item[name].clone();
             let signed = [
-                of(fields[0]),
-                of(fields[1]),
-                of(fields[2]),
-                of(fields[3]),
+                item_field(fields[0]),
+                item_field(fields[1]),
+                item_field(fields[2]),
+                item_field(fields[3]),
                 "1".into(),
                 "EUR".into(),
-                of(fields[4]),
-                of(fields[5]),
+                item_field(fields[4]),
+                item_field(fields[5]),
             ];
             let key = HEXLOWER.decode(SECRET).unwrap();
             let signature = hmac::sign(
@@ -251,7 +254,7 @@ fn a_control_character_in_a_signed_field_is_refused_whoever_signed_it() {
 }
 
 #[test]
-fn a_token_in_a_url_is_not_shown_by_who_sends_it() {
+fn the_sender_does_not_print_a_token_in_a_url() {
     let plugin = shipped("mailchimp");
     let draft = sample::SampleValues {
         path: "/in/acme/s".into(),

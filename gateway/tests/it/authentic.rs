@@ -43,16 +43,17 @@ impl Signed {
 }
 
 /// Returns one delivery from the test vectors of each provider that has any, keyed by provider name.
-pub(crate) fn of_vectors() -> BTreeMap<String, Signed> {
-    let of_presets = vectors_by_name().into_iter();
-    let of_presets = of_presets.map(|(name, all)| (name, all, vectors::OptionsFile::default()));
-    let of_plugins = plugins_with_vectors().into_iter().map(|directory| {
+pub(crate) fn deliveries_from_vectors() -> BTreeMap<String, Signed> {
+    let preset_vectors = vectors_by_name().into_iter();
+    let preset_vectors =
+        preset_vectors.map(|(name, all)| (name, all, vectors::OptionsFile::default()));
+    let plugin_vectors = plugins_with_vectors().into_iter().map(|directory| {
         let name = directory.file_name().unwrap().to_str().unwrap().to_owned();
         let all = vectors::read(&directory.join("vectors.json")).unwrap();
         (name, all, presets(&directory))
     });
     let mut found = BTreeMap::new();
-    for (name, all, presets) in of_presets.chain(of_plugins) {
+    for (name, all, presets) in preset_vectors.chain(plugin_vectors) {
         let Some(plugin) = SHIPPED.get(&name).map(Arc::as_ref) else {
             continue;
         };

@@ -36,7 +36,7 @@ fn setting(name: &str, default: u64) -> u64 {
 }
 
 #[test]
-fn whatever_fails_nothing_is_lost_or_doubled_and_the_order_holds() {
+fn no_failure_loses_duplicates_or_reorders_an_event() {
     let first = setting("CHAOS_FROM", 0);
     let seeds = setting("CHAOS_SEEDS", SEEDS);
     let mut all = Tally::default();
@@ -60,7 +60,7 @@ fn schedule(seed: u64) -> Tally {
         // Seed the global generator too, because the pauses between retries are randomized.
         fastrand::seed(seed);
         let world = World::new(seed);
-        let monkey = tokio::spawn(World::monkey(world.clone()));
+        let monkey = tokio::spawn(World::run_chaos_monkey(world.clone()));
         let events: Vec<_> = (0..EVENTS)
             .map(|n| tokio::spawn(provider::delivers(world.clone(), n)))
             .collect();
@@ -81,40 +81,42 @@ fn schedule(seed: u64) -> Tally {
     // Dropping the runtime cancels the tasks of killed instances, wherever they were suspended.
     drop(runtime);
     assert_eq!(world.calls(), calls, "seed {seed}: a drop called a backend");
-    let held = world.held();
-    if let Err(wrong) = check(&held, &stories) {
+    let queued = world.queued_messages();
+    if let Err(wrong) = check(&queued, &stories) {
         panic!(
-            "seed {seed}: {wrong}\nrepeat: CHAOS_FROM={seed} CHAOS_SEEDS=1\n{stories:#?}\n{held:#?}"
+            "seed {seed}: {wrong}\nrepeat: CHAOS_FROM={seed} CHAOS_SEEDS=1\n{stories:#?}\n{queued:#?}"
         );
     }
     let mut tally = world.tally();
-    tally.second_messages = (held.len() - stories.len()) as u64;
+    tally.second_messages = (queued.len() - stories.len()) as u64;
     tally
 }
 
-fn check(held: &[StoredMessage], stories: &[Story]) -> Result<(), String> {
+fn check(queued: &[StoredMessage], stories: &[Story]) -> Result<(), String> {
     let mut copies: HashMap<&str, Vec<&StoredMessage>> = HashMap::new();
-    for held in held {
-        let id = held.message.attribute("ce-id").unwrap();
-        copies.entry(id).or_default().push(held);
+    for queued in queued {
+        let id = queued.message.attribute("ce-id").unwrap();
+        copies.entry(id).or_default().push(queued);
     }
     for story in stories {
         let Some(copies) = copies.get(story.id.as_str()) else {
             return Err(format!("{} is lost", story.id));
         };
-        one_inside_the_window(&story.id, copies)?;
+        check_one_copy_per_window(&story.id, copies)?;
     }
     in_order(&copies, stories)
 }
 
-fn one_inside_the_window(id: &str, copies: &[&StoredMessage]) -> Result<(), String> {
+fn check_one_copy_per_window(id: &str, copies: &[&StoredMessage]) -> Result<(), String> {
     for pair in copies.windows(2) {
-        let apart = Duration::from_millis(pair[1].sent_at - pair[0].sent_at);
-        if apart < WINDOW {
-            return Err(format!("{id} is doubled, {apart:?} apart"));
+        let interval = Duration::from_millis(pair[1].sent_at - pair[0].sent_at);
+        if interval < WINDOW {
+            return Err(format!("{id} is doubled, {interval:?} apart"));
         }
         if !is_flagged(&pair[1].message) {
-            return Err(format!("{id} is doubled without a flag, {apart:?} apart"));
+            return Err(format!(
+                "{id} is doubled without a flag, {interval:?} apart"
+            ));
         }
         if pair[1].message.group_id != pair[0].message.group_id {
             return Err(format!("{id} is in two groups"));
@@ -135,8 +137,8 @@ fn in_order(copies: &HashMap<&str, Vec<&StoredMessage>>, stories: &[Story]) -> R
         for later in stories {
             let one = copies[earlier.id.as_str()][0];
             let two = copies[later.id.as_str()][0];
-            let promised =
-                earlier.acknowledged < later.began && one.message.group_id == two.message.group_id;
+            let promised = earlier.acknowledged < later.started
+                && one.message.group_id == two.message.group_id;
             if promised && one.sequence > two.sequence {
                 return Err(format!("{} stands behind {}", earlier.id, later.id));
             }

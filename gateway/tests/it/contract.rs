@@ -69,15 +69,15 @@ pub trait StoreBench: Time {
     }
 
     /// Claims a key and panics unless the claim is granted.
-    async fn own(&self, request: &ClaimRequest) -> Grant {
+    async fn expect_grant(&self, request: &ClaimRequest) -> Grant {
         match self.claim(request).await {
             ClaimResult::Owner(grant) => grant,
             other => panic!("{other:?}"),
         }
     }
 
-    async fn look(&self, key: &str) -> Option<Claim> {
-        self.store().look(key).await.unwrap()
+    async fn lookup(&self, key: &str) -> Option<Claim> {
+        self.store().get_claim(key).await.unwrap()
     }
 
     /// Returns the `ce-id`s of the claims that have a provider's id. The bench of a remote store uses [`scanned_ids`].
@@ -108,12 +108,12 @@ pub trait QueueBench: Time {
 
     /// Maps an expected send result to the result that this queue reports. Not every queue reveals whether a message
     /// was deduplicated.
-    fn says(&self, sent: SendResult) -> SendResult {
+    fn expected_result(&self, sent: SendResult) -> SendResult {
         sent
     }
 
     /// Returns all messages of these groups that are in the queue, in order.
-    async fn held(&self, groups: &[&str]) -> Vec<Message>;
+    async fn queued_messages(&self, groups: &[&str]) -> Vec<Message>;
 
     fn lease(&self, length: Duration) -> Deadline {
         Deadline::start(&self.clock(), length)
@@ -145,7 +145,7 @@ pub fn request(key: &str) -> ClaimRequest {
         queue: "q".into(),
         content: ContentDigests {
             digest: "00".repeat(32),
-            of_version_1: None,
+            version_1: None,
         },
         any_content: false,
         ttl: TTL,
@@ -154,7 +154,7 @@ pub fn request(key: &str) -> ClaimRequest {
 }
 
 /// Returns a claim request whose lease outlasts the test, even on a busy machine.
-pub fn lasting(key: &str) -> ClaimRequest {
+pub fn long_lease_request(key: &str) -> ClaimRequest {
     ClaimRequest {
         lease: LEASE * 100,
         ..request(key)
@@ -162,7 +162,7 @@ pub fn lasting(key: &str) -> ClaimRequest {
 }
 
 /// Builds an operator's request to send another message for an event.
-pub fn asked(generation: u32) -> ReopenRequest {
+pub fn reopen_request(generation: u32) -> ReopenRequest {
     ReopenRequest {
         generation,
         queue: None,
@@ -170,7 +170,7 @@ pub fn asked(generation: u32) -> ReopenRequest {
 }
 
 /// Returns the record that an owner writes when it settles its claim on this generation as accepted.
-pub fn accepted(now: u64, token: ClaimToken, generation: u32, answer: &str) -> Claim {
+pub fn accepted(now: u64, token: ClaimToken, generation: u32, response_body: &str) -> Claim {
     Claim {
         version: RECORD_VERSION,
         state: ClaimState::Accepted,
@@ -185,7 +185,7 @@ pub fn accepted(now: u64, token: ClaimToken, generation: u32, answer: &str) -> C
         response: Some(Response {
             status: None,
             headers: vec![("x-first".into(), "yes".into())],
-            body: answer.to_owned().into(),
+            body: response_body.to_owned().into(),
         }),
         expires_at: now / 1000 + TTL.as_secs(),
     }
@@ -201,7 +201,7 @@ pub fn open(now: u64, token: ClaimToken, generation: u32) -> Claim {
     }
 }
 
-pub fn answer_of(claim: &Claim) -> &[u8] {
+pub fn response_body_of(claim: &Claim) -> &[u8] {
     claim
         .response
         .as_ref()

@@ -9,7 +9,7 @@ use hookgate_backend::delivery::{Delivery, Verdict};
 use hookgate_plugin_host::{WasmPlugin, sample};
 use http::{HeaderName, HeaderValue};
 
-use crate::authentic::{Signed, of_vectors, under_own_key};
+use crate::authentic::{Signed, deliveries_from_vectors, under_own_key};
 use crate::presets::{SHIPPED, delivery, draft, setup, shipped};
 
 /// The separators that providers put between signed values, including none.
@@ -29,15 +29,15 @@ fn moved(left: &str, right: &str) -> Vec<(String, String)> {
     let mut all = Vec::new();
     for separator in SEPARATORS {
         let whole = [left, separator, right].concat();
-        let places = whole.match_indices(separator).map(|(at, _)| at);
+        let positions = whole.match_indices(separator).map(|(at, _)| at);
         // Without a separator, every position is a candidate. Try those near the original boundary and every 32nd one.
         let is_tried = |at: &usize| {
-            let far = at.abs_diff(left.len());
-            far > 0 && (!separator.is_empty() || far < 4 || at.is_multiple_of(32))
+            let distance = at.abs_diff(left.len());
+            distance > 0 && (!separator.is_empty() || distance < 4 || at.is_multiple_of(32))
         };
-        all.extend(places.filter(is_tried).map(|at| {
-            let behind = at + separator.len();
-            (whole[..at].to_owned(), whole[behind..].to_owned())
+        all.extend(positions.filter(is_tried).map(|at| {
+            let after = at + separator.len();
+            (whole[..at].to_owned(), whole[after..].to_owned())
         }));
     }
     all
@@ -61,8 +61,8 @@ fn between_body_and(delivery: &Delivery, name: &HeaderName) -> Vec<Delivery> {
     let value = delivery.headers[name].to_str().unwrap();
     let body = std::str::from_utf8(&delivery.body).unwrap();
     let before = moved(value, body).into_iter();
-    let behind = moved(body, value).into_iter();
-    let all = before.chain(behind.map(|(body, value)| (value, body)));
+    let after = moved(body, value).into_iter();
+    let all = before.chain(after.map(|(body, value)| (value, body)));
     all.filter_map(|(value, body)| Some(with_body(with_header(delivery, name, &value)?, &body)))
         .collect()
 }
@@ -81,8 +81,8 @@ fn between_headers(delivery: &Delivery, first: &HeaderName, second: &HeaderName)
         for time in TIMES {
             let part = [separator, time, separator].concat();
             all.extend(whole.match_indices(&part).map(|(at, part)| {
-                let behind = whole[at + part.len()..].to_owned();
-                (whole[..at].to_owned(), time.to_owned(), behind)
+                let after = whole[at + part.len()..].to_owned();
+                (whole[..at].to_owned(), time.to_owned(), after)
             }));
         }
     }
@@ -138,10 +138,10 @@ fn recut(signed: &Signed) -> Vec<Delivery> {
     };
     let names: Vec<_> = delivery.headers.keys().filter(is_signed).collect();
     let mut all = between_query_and_body(delivery);
-    for (place, first) in names.iter().enumerate() {
+    for (index, first) in names.iter().enumerate() {
         all.extend(between_body_and(delivery, first));
         let others = names.iter().enumerate();
-        let others = others.filter(|(other, _)| *other != place);
+        let others = others.filter(|(other, _)| *other != index);
         all.extend(others.flat_map(|(_, second)| between_headers(delivery, first, second)));
     }
     all
@@ -166,10 +166,10 @@ fn rich(plugin: &'static WasmPlugin) -> Option<Signed> {
 }
 
 #[test]
-fn no_signed_delivery_can_be_cut_into_another_event() {
-    let mut tried = 0;
+fn shifting_the_boundaries_of_signed_fields_creates_no_new_event() {
+    let mut checked = 0;
     let mut wrong = Vec::new();
-    let mut published = of_vectors();
+    let mut published = deliveries_from_vectors();
     for name in SHIPPED.names() {
         let signed = rich(shipped(name)).or_else(|| published.remove(name));
         let signed = signed.unwrap_or_else(|| under_own_key(name));
@@ -178,7 +178,7 @@ fn no_signed_delivery_can_be_cut_into_another_event() {
             continue;
         }
         for other in recut(&signed) {
-            tried += 1;
+            checked += 1;
             let handled = signed.handle(other.clone());
             let Verdict::Accept(event) = handled.verdict else {
                 continue;
@@ -194,5 +194,5 @@ fn no_signed_delivery_can_be_cut_into_another_event() {
         }
     }
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
-    assert!(tried >= 10_000, "{tried}");
+    assert!(checked >= 10_000, "{checked}");
 }

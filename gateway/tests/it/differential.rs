@@ -41,7 +41,7 @@ struct Case {
 impl Case {
     /// Returns whether the delivery is rejected because of its signature. Rejections because of its content do not
     /// count.
-    fn is_refused(&self) -> bool {
+    fn is_rejected(&self) -> bool {
         let mut keys = self.plugin.manifest().keyring();
         let form = self.plugin.manifest().secrets[0].form;
         // Encode the key so that the key format in the manifest decodes it to these bytes.
@@ -82,10 +82,10 @@ impl Case {
 
     /// Checks that the signature is accepted, and that it is rejected after a change to the key or the body.
     fn check(mut self, bit: usize) -> Result<(), TestCaseError> {
-        prop_assert!(!self.is_refused(), "a good signature is refused");
+        prop_assert!(!self.is_rejected(), "a good signature is refused");
         let at = bit % (self.key.len() * 8);
         self.key[at / 8] ^= 1 << (at % 8);
-        prop_assert!(self.is_refused(), "another key is taken");
+        prop_assert!(self.is_rejected(), "another key is taken");
         self.key[at / 8] ^= 1 << (at % 8);
         if self.body.is_empty() {
             self.body.push(b' ');
@@ -93,7 +93,7 @@ impl Case {
             let at = bit % (self.body.len() * 8);
             self.body[at / 8] ^= 1 << (at % 8);
         }
-        prop_assert!(self.is_refused(), "another body is taken");
+        prop_assert!(self.is_rejected(), "another body is taken");
         Ok(())
     }
 }
@@ -117,13 +117,13 @@ type Signed = (Vec<(&'static str, String)>, Vec<(&'static str, String)>);
 /// Signs a body with scheme number `n`. Returns the plugin, with the options and headers for that scheme.
 fn families(n: usize, key: &[u8], body: &[u8]) -> (&'static WasmPlugin, Signed) {
     match n {
-        0..5 => of_headers(n, key, body),
-        5..9 => of_more(n, key, body),
+        0..5 => header_scheme_case(n, key, body),
+        5..9 => other_scheme_case(n, key, body),
         _ => generic(n - 9, key, body),
     }
 }
 
-fn of_headers(n: usize, key: &[u8], body: &[u8]) -> (&'static WasmPlugin, Signed) {
+fn header_scheme_case(n: usize, key: &[u8], body: &[u8]) -> (&'static WasmPlugin, Signed) {
     let dotted = format!("{NOW}.");
     let none = Vec::new;
     match n {
@@ -178,7 +178,7 @@ fn of_headers(n: usize, key: &[u8], body: &[u8]) -> (&'static WasmPlugin, Signed
     }
 }
 
-fn of_more(n: usize, key: &[u8], body: &[u8]) -> (&'static WasmPlugin, Signed) {
+fn other_scheme_case(n: usize, key: &[u8], body: &[u8]) -> (&'static WasmPlugin, Signed) {
     let none = Vec::new;
     match n {
         5 => (&CLOUDINARY, {
@@ -310,11 +310,11 @@ proptest! {
         ];
         let body = pairs.join("&").into_bytes();
         let mut case = Case { plugin: &TWILIO, key, options: Vec::new(), headers, body };
-        prop_assert!(!case.is_refused());
+        prop_assert!(!case.is_rejected());
         case.body.extend(if case.body.is_empty() { b"New=1".as_slice() } else { b"&New=1" });
-        prop_assert!(case.is_refused(), "another field is taken");
+        prop_assert!(case.is_rejected(), "another field is taken");
         let at = bit % (case.key.len() * 8);
         case.key[at / 8] ^= 1 << (at % 8);
-        prop_assert!(case.is_refused(), "another key is taken");
+        prop_assert!(case.is_rejected(), "another key is taken");
     }
 }

@@ -14,7 +14,7 @@ use hookgate_plugin_host::{Plugin as _, SourceSetup, sample};
 use http::HeaderValue;
 use serde_json::Value;
 
-use crate::authentic::{Signed, of_vectors, under_own_key};
+use crate::authentic::{Signed, deliveries_from_vectors, under_own_key};
 use crate::presets::{SHIPPED, delivery, draft, setup, shipped, verdict};
 
 /// Returns the id, type and ordering key of an event.
@@ -64,24 +64,24 @@ fn changed(delivery: &Delivery) -> Vec<Delivery> {
         Err(_) => all.extend(changed_pairs(text).into_iter().map(with_body)),
     }
     // Also add a field, because a new field may be unsigned just like an existing one.
-    let more = match text.strip_suffix('}') {
+    let extended = match text.strip_suffix('}') {
         Some(object) => format!(r#"{object},"more":1}}"#),
         None => format!("{text}&more=1"),
     };
     if !text.is_empty() {
-        all.push(with_body(more));
+        all.push(with_body(extended));
     }
     all
 }
 
 fn changed_pairs(text: &str) -> Vec<String> {
     let pairs: Vec<_> = text.split('&').collect();
-    let with = |place: usize| {
+    let change_pair = |index: usize| {
         let mut pairs: Vec<_> = pairs.iter().map(ToString::to_string).collect();
-        pairs[place].push('1');
+        pairs[index].push('1');
         pairs.join("&")
     };
-    (0..pairs.len()).map(with).collect()
+    (0..pairs.len()).map(change_pair).collect()
 }
 
 /// Returns one copy of the document for each string, number and boolean in it, with that value changed.
@@ -95,12 +95,12 @@ fn changed_leaves(json: &Value) -> Vec<Value> {
             let within = items.iter().enumerate().flat_map(|(at, item)| {
                 changed_leaves(item).into_iter().map(move |leaf| (at, leaf))
             });
-            let with = |(at, leaf): (usize, Value)| {
+            let change_leaf = |(at, leaf): (usize, Value)| {
                 let mut items = items.clone();
                 items[at] = leaf;
                 Value::Array(items)
             };
-            within.map(with).collect()
+            within.map(change_leaf).collect()
         }
         Value::Object(fields) => {
             let within = fields.iter().flat_map(|(name, value)| {
@@ -108,12 +108,12 @@ fn changed_leaves(json: &Value) -> Vec<Value> {
                     .into_iter()
                     .map(move |leaf| (name, leaf))
             });
-            let with = |(name, leaf): (&String, Value)| {
+            let change_leaf = |(name, leaf): (&String, Value)| {
                 let mut fields = fields.clone();
                 fields.insert(name.clone(), leaf);
                 Value::Object(fields)
             };
-            within.map(with).collect()
+            within.map(change_leaf).collect()
         }
     }
 }
@@ -156,9 +156,9 @@ fn forgeable(signed: &Signed) -> (BTreeSet<EventPart>, BTreeSet<EventPart>) {
 }
 
 #[test]
-fn what_a_manifest_calls_signed_cannot_be_changed_and_what_it_calls_unsigned_can() {
+fn only_parts_that_the_manifest_declares_unsigned_can_be_changed() {
     let mut wrong = Vec::new();
-    let mut published = of_vectors();
+    let mut published = deliveries_from_vectors();
     // GitLab and PayPal have separate tests below.
     for name in SHIPPED
         .names()
@@ -168,11 +168,11 @@ fn what_a_manifest_calls_signed_cannot_be_changed_and_what_it_calls_unsigned_can
         let signed = sample.or_else(|| published.remove(name));
         let signed = signed.unwrap_or_else(|| under_own_key(name));
         let (has, forged) = forgeable(&signed);
-        let mut said = signed.plugin.manifest().unsigned(&signed.setup.options);
-        said.retain(|label| has.contains(label));
-        if said != forged {
+        let mut declared = signed.plugin.manifest().unsigned(&signed.setup.options);
+        declared.retain(|label| has.contains(label));
+        if declared != forged {
             wrong.push(format!(
-                "{name}: says {said:?}, and {forged:?} can be changed"
+                "{name}: says {declared:?}, and {forged:?} can be changed"
             ));
         }
     }
@@ -182,8 +182,8 @@ fn what_a_manifest_calls_signed_cannot_be_changed_and_what_it_calls_unsigned_can
 /// PayPal signs only the body's CRC-32, so another body with the same checksum is easy to construct. This test does so
 /// by choosing 64 binary digits in the body.
 #[test]
-fn a_checksum_signs_no_body_and_messages_say_so() {
-    let signed = of_vectors().remove("paypal").unwrap();
+fn messages_report_that_a_checksum_does_not_sign_the_body() {
+    let signed = deliveries_from_vectors().remove("paypal").unwrap();
     let body = |digits: u64| {
         format!(r#"{{"id":"forged","event_type":"A","resource":{{"id":"1"}},"x":"{digits:064b}"}}"#)
     };
@@ -230,9 +230,9 @@ fn a_checksum_signs_no_body_and_messages_say_so() {
 /// Checks that encoding the signed fields differently does not create a new event, for schemes that do not sign the raw
 /// body.
 #[test]
-fn fields_that_are_written_otherwise_are_the_same_content() {
-    let mut tried = BTreeSet::new();
-    let published = of_vectors();
+fn differently_encoded_fields_are_the_same_content() {
+    let mut checked = BTreeSet::new();
+    let published = deliveries_from_vectors();
     for name in SHIPPED.names() {
         let sample = Signed::sample(shipped(name));
         for signed in sample.iter().chain(published.get(name)) {
@@ -250,7 +250,7 @@ fn fields_that_are_written_otherwise_are_the_same_content() {
             let handled = signed.handle(other);
             let is_same = handled.verified.content == content;
             assert!(is_same, "{name}: {text}: {:?}", handled.verdict);
-            tried.insert(name);
+            checked.insert(name);
         }
     }
     let expected = [
@@ -262,7 +262,7 @@ fn fields_that_are_written_otherwise_are_the_same_content() {
         "plivo",
         "twilio",
     ];
-    assert_eq!(tried, expected.into());
+    assert_eq!(checked, expected.into());
 }
 
 /// Returns an equivalent form with the last field moved to the front and every letter and digit percent-encoded.
@@ -322,7 +322,7 @@ fn an_unsigned_header_changes_no_id_of_a_signed_gitlab_delivery() {
 }
 
 #[test]
-fn a_gitlab_source_that_wants_signatures_takes_no_token_in_their_place() {
+fn a_gitlab_source_that_requires_signatures_rejects_a_token() {
     let plugin = shipped("gitlab");
     let mut strict = Arc::into_inner(setup(plugin)).unwrap();
     strict.options.insert("plain_token".into(), "false".into());
@@ -345,7 +345,7 @@ fn a_gitlab_source_that_wants_signatures_takes_no_token_in_their_place() {
 /// Checks the providers that sign with the same keys for all customers. Each must have an option that identifies the
 /// customer, and that option must either be required or cause a warning when it is missing.
 #[test]
-fn no_source_with_fetched_keys_takes_other_customers_deliveries_in_silence() {
+fn no_source_with_fetched_keys_silently_accepts_other_customers_deliveries() {
     let named = [
         ("aws-sns", &["topics"][..]),
         ("fireblocks-jws", &["claims"]),
@@ -362,8 +362,8 @@ fn no_source_with_fetched_keys_takes_other_customers_deliveries_in_silence() {
         for option in options {
             let mut all = shipped(name).manifest().options.iter();
             let spec = all.find(|spec| spec.name == *option).unwrap();
-            let is_told = spec.required || spec.guards.is_some();
-            assert!(is_told && spec.default.is_none(), "{name}: {option}");
+            let is_reported = spec.required || spec.guards.is_some();
+            assert!(is_reported && spec.default.is_none(), "{name}: {option}");
         }
     }
 }
@@ -371,7 +371,7 @@ fn no_source_with_fetched_keys_takes_other_customers_deliveries_in_silence() {
 /// A hash of the secret followed by the message is open to length extension: anyone who has seen one digest can compute
 /// the digest of a longer body.
 #[test]
-fn no_preset_hashes_its_secret_before_what_a_sender_writes() {
+fn no_preset_hashes_its_secret_as_a_prefix_of_sender_input() {
     for name in SHIPPED.names() {
         let options = &setup(shipped(name)).options;
         let signed = options.get("signed").map_or("", String::as_str);

@@ -59,7 +59,7 @@ fn delivery(method: Method, target: &str, headers: &[(&str, &str)], body: &[u8])
 }
 
 /// Returns the settings of a source for the provider, with these options added.
-fn with(name: &str, options: &[(&str, &str)]) -> Arc<SourceSetup> {
+fn setup_with(name: &str, options: &[(&str, &str)]) -> Arc<SourceSetup> {
     let mut source = Arc::into_inner(setup(shipped(name))).unwrap();
     for (option, value) in options {
         source.options.insert((*option).into(), (*value).into());
@@ -82,13 +82,13 @@ fn event(name: &str, headers: &[(&str, &str)], body: impl AsRef<[u8]>) -> Event 
     accepted(verdict(name, headers, body))
 }
 
-fn refused(name: &str, headers: &[(&str, &str)], body: impl AsRef<[u8]>) {
+fn assert_rejected(name: &str, headers: &[(&str, &str)], body: impl AsRef<[u8]>) {
     let verdict = verdict(name, headers, body);
     assert!(matches!(verdict, Verdict::Reject(_)), "{name}: {verdict:?}");
 }
 
 /// Returns the response to a handshake. Panics if the verdict is not a handshake response.
-fn answer(verdict: Verdict) -> hookgate_backend::delivery::Response {
+fn expect_response(verdict: Verdict) -> hookgate_backend::delivery::Response {
     match verdict {
         Verdict::Respond(response) => response,
         other => panic!("no handshake: {other:?}"),
@@ -96,7 +96,7 @@ fn answer(verdict: Verdict) -> hookgate_backend::delivery::Response {
 }
 
 #[test]
-fn an_id_that_cannot_be_read_is_told_from_none() {
+fn an_unreadable_id_is_distinguished_from_a_missing_one() {
     let id_of = |provider, headers: &[(&str, &str)], body: &str| event(provider, headers, body).id;
     for (body, id) in [
         (r#"{"id":"evt_1"}"#, Some("evt_1")),
@@ -144,7 +144,7 @@ fn times_are_read_in_the_units_that_providers_sign() {
     // This timestamp is not in the format that the header requires.
     let date = "Fri, 09 Oct 2025 08:53:20 GMT";
     let signature = hex(&format!("{body}{date}"));
-    refused(
+    assert_rejected(
         "klaviyo",
         &[
             ("Klaviyo-Timestamp", date),
@@ -155,7 +155,7 @@ fn times_are_read_in_the_units_that_providers_sign() {
 }
 
 #[test]
-fn rules_and_applications_of_front_sign_in_their_own_ways() {
+fn front_rules_and_applications_use_different_signature_schemes() {
     let body = r#"{"id":"evt_1","type":"assign"}"#;
     let sha1 = mac(hmac::HMAC_SHA1_FOR_LEGACY_USE_ONLY, SECRET.as_bytes(), body);
     let headers = [("X-Front-Signature", BASE64.encode(&sha1))];
@@ -166,7 +166,7 @@ fn rules_and_applications_of_front_sign_in_their_own_ways() {
         event("front-rules", &headers, body).id.as_deref(),
         Some("evt_1")
     );
-    refused("front", &headers, body);
+    assert_rejected("front", &headers, body);
 }
 
 #[test]
@@ -187,12 +187,12 @@ fn every_header_that_may_hold_the_signature_is_read() {
     for [first, second] in [[&signature, &other], [&other, &signature]] {
         event("hookdeck", &[(names[0], first), (names[1], second)], body);
     }
-    refused("hookdeck", &[(names[0], &other), (names[1], &other)], body);
-    refused("hookdeck", &[("x-other", &signature)], body);
+    assert_rejected("hookdeck", &[(names[0], &other), (names[1], &other)], body);
+    assert_rejected("hookdeck", &[("x-other", &signature)], body);
 }
 
 #[test]
-fn any_set_of_a_list_of_sets_may_fit() {
+fn any_signature_set_in_a_list_may_match() {
     let body = r#"{"data":{"id":"evt_1"}}"#;
     let good = format!("t=1760000000,v1={}", hex(&format!("1760000000.{body}")));
     let old = format!("t=1760000000,v1={}", hex("of another secret"));
@@ -209,9 +209,9 @@ fn any_set_of_a_list_of_sets_may_fit() {
         "t=1760000001,v1={} {old}",
         hex(&format!("1760000000.{body}"))
     );
-    refused("persona", &[("Persona-Signature", &mixed)], body);
+    assert_rejected("persona", &[("Persona-Signature", &mixed)], body);
     let many = format!("{}{good}", format!("{old} ").repeat(8));
-    refused("persona", &[("Persona-Signature", &many)], body);
+    assert_rejected("persona", &[("Persona-Signature", &many)], body);
 }
 
 #[test]
@@ -256,11 +256,11 @@ fn test_mode_and_live_mode_of_paymongo_sign_in_their_own_elements() {
         assert_eq!(event.id.as_deref(), Some("evt_1"), "{header}");
     }
     let neither = format!("t=1760000000,te=,li=,xx={signature}");
-    refused("paymongo", &[("Paymongo-Signature", &neither)], body);
+    assert_rejected("paymongo", &[("Paymongo-Signature", &neither)], body);
 }
 
 #[test]
-fn a_key_of_easypost_is_its_texts_normal_form() {
+fn an_easypost_key_is_unicode_normalized() {
     let body = r#"{"id":"evt_1","description":"tracker.updated"}"#;
     let plugin = shipped("easypost");
     let mut source = Arc::into_inner(setup(plugin)).unwrap();
@@ -299,23 +299,23 @@ fn mail_with_an_attachment_has_its_signature_in_a_form_with_files() {
     let good = fields(&signature) + "--x1--\r\n";
     let event = event("mailgun", &headers, &good);
     assert_eq!(event.ordering_key.as_deref(), Some("<m@example.test>"));
-    refused("mailgun", &headers, fields(&hex("other")) + "--x1--\r\n");
+    assert_rejected("mailgun", &headers, fields(&hex("other")) + "--x1--\r\n");
     // Reject a duplicated field name, a truncated form, and a form with a different boundary.
-    refused("mailgun", &headers, part("\"token\"", "other") + &good);
-    refused("mailgun", &headers, fields(&signature));
+    assert_rejected("mailgun", &headers, part("\"token\"", "other") + &good);
+    assert_rejected("mailgun", &headers, fields(&signature));
     let other = [("Content-Type", "multipart/form-data; boundary=y")];
-    refused("mailgun", &other, &good);
+    assert_rejected("mailgun", &other, &good);
 }
 
 #[test]
-fn cloudevents_handshake_is_by_its_method_and_not_by_its_header() {
+fn a_cloudevents_handshake_is_detected_by_method_and_not_by_header() {
     let plugin = "azure-event-grid-cloudevents";
     let source = setup(shipped(plugin));
     let target = format!("/in/acme/orders?code={SECRET}");
     let origin = ("WebHook-Request-Origin", "eventgrid.azure.net");
     let options = delivery(Method::OPTIONS, &target, &[origin], b"");
-    let answered = answer(verdict_of(plugin, &source, options));
-    let allowed = answered
+    let response = expect_response(verdict_of(plugin, &source, options));
+    let allowed = response
         .headers
         .iter()
         .find(|(name, _)| name.eq_ignore_ascii_case("webhook-allowed-origin"));
@@ -330,11 +330,11 @@ fn cloudevents_handshake_is_by_its_method_and_not_by_its_header() {
 }
 
 #[test]
-fn the_validation_of_event_grid_is_answered_with_its_code() {
+fn the_validation_of_event_grid_gets_a_response_with_its_code() {
     let body = br#"[{"id":"e1","eventType":"Microsoft.EventGrid.SubscriptionValidationEvent","data":{"validationCode":"c-1"}}]"#;
-    let answered = answer(verdict("azure-event-grid", &[], body));
-    assert_eq!(&answered.body[..], &br#"{"validationResponse":"c-1"}"#[..]);
-    refused(
+    let response = expect_response(verdict("azure-event-grid", &[], body));
+    assert_eq!(&response.body[..], &br#"{"validationResponse":"c-1"}"#[..]);
+    assert_rejected(
         "azure-event-grid",
         &[],
         br#"[{"id":"e1","eventType":"other","data":{"validationCode":"c-1"}}]"#,
@@ -342,7 +342,7 @@ fn the_validation_of_event_grid_is_answered_with_its_code() {
 }
 
 #[test]
-fn a_byte_order_mark_before_json_hides_nothing() {
+fn a_byte_order_mark_before_json_is_ignored() {
     let body = "\u{feff}{\"id\":\"evt_1\",\"type\":\"a.b\"}";
     let header = format!("hmac-sha256-hex={}", hex(body));
     let event = event("easypost", &[("X-Hmac-Signature", &header)], body);
@@ -378,7 +378,7 @@ fn ids_are_where_providers_put_them() {
 /// must cover the whole retry window.
 #[test]
 fn no_retry_of_a_signed_event_is_too_old_by_default() {
-    let mut tried = 0;
+    let mut checked = 0;
     for name in crate::presets::SHIPPED.names() {
         let manifest = shipped(name).manifest();
         let of_event =
@@ -386,10 +386,10 @@ fn no_retry_of_a_signed_event_is_too_old_by_default() {
         if let (true, Some(window)) = (of_event, manifest.retry_window_s) {
             let age = manifest.max_age_s.unwrap_or(300);
             assert!(age >= window, "{name}: {age} s for retries over {window} s");
-            tried += 1;
+            checked += 1;
         }
     }
-    assert!(tried >= 2, "{tried}");
+    assert!(checked >= 2, "{checked}");
 }
 
 fn gzip(bytes: &[u8]) -> Vec<u8> {
@@ -400,7 +400,7 @@ fn gzip(bytes: &[u8]) -> Vec<u8> {
 }
 
 #[test]
-fn a_compressed_body_is_verified_as_it_is_signed_and_read_as_what_it_says() {
+fn a_compressed_body_is_verified_as_signed_and_parsed_decompressed() {
     let json = br#"{"id":"ny-1","type":"message.created","data":{"grant_id":"g1"}}"#;
     let coded = gzip(json);
     let sign = |bytes: &[u8]| {
@@ -433,7 +433,7 @@ fn a_compressed_body_is_verified_as_it_is_signed_and_read_as_what_it_says() {
 }
 
 #[test]
-fn a_bomb_is_its_senders_fault_where_what_it_stands_for_is_signed() {
+fn a_compression_bomb_is_a_sender_error_if_the_decompressed_body_is_signed() {
     let bomb = gzip(&vec![b' '; 64 << 20]);
     let headers = [("Content-Encoding", "gzip"), ("X-Nylas-Signature", "00")];
     let delivery = || Arc::new(delivery(Method::POST, "/in/acme/orders", &headers, &bomb));
@@ -448,7 +448,7 @@ fn a_bomb_is_its_senders_fault_where_what_it_stands_for_is_signed() {
 }
 
 #[test]
-fn a_body_of_contradictory_or_unknown_codings_is_refused_where_it_would_be_decoded() {
+fn a_body_of_contradictory_or_unknown_codings_is_rejected_where_it_would_be_decoded() {
     let plugin = shipped("nylas");
     let mut source = Arc::into_inner(setup(plugin)).unwrap();
     source.signed_body = SignedBody::Decoded;
@@ -478,10 +478,10 @@ fn a_megabyte_of_empty_blocks_is_read_quickly_and_costs_fuel() {
         ("X-Scrapfly-Webhook-Signature", &signature),
     ];
     let post = Arc::new(delivery(Method::POST, "/", &headers, &body));
-    let begun = std::time::Instant::now();
+    let started = std::time::Instant::now();
     let handled = plugin.handle(&post, &setup(plugin)).unwrap();
     // This takes about 50 ms. A decoder that rebuilds its tables for each block takes a minute in this build.
-    assert!(begun.elapsed().as_secs() < 10, "{:?}", begun.elapsed());
+    assert!(started.elapsed().as_secs() < 10, "{:?}", started.elapsed());
     assert!(handled.fuel > 16_000_000, "{}", handled.fuel);
     accepted(handled.verdict);
 }

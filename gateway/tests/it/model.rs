@@ -21,7 +21,8 @@ use hookgate_process::clock::{Deadline, ManualClock, SharedClock};
 use proptest::prelude::*;
 
 use crate::contract::{
-    LEASE, QueueBench, StoreBench, WINDOW, accepted, answer_of, bench, message, open, request,
+    LEASE, QueueBench, StoreBench, WINDOW, accepted, bench, message, open, request,
+    response_body_of,
 };
 
 const ENQUEUE_TIMEOUT: Duration = Duration::from_millis(50);
@@ -35,10 +36,10 @@ const INSTANCES: usize = 3;
 
 #[derive(Debug, Clone, Copy)]
 enum Course {
-    Fine,
-    Refused,
+    Success,
+    Rejected,
     LostBefore,
-    LostBehind,
+    LostAfter,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -60,9 +61,9 @@ enum Step {
     Skew(usize, i64),
 }
 
-fn course() -> impl Strategy<Value = Course> {
-    use Course::{Fine, LostBefore, LostBehind, Refused};
-    prop::sample::select(vec![Fine, Fine, Refused, LostBefore, LostBehind])
+fn any_outcome() -> impl Strategy<Value = Course> {
+    use Course::{LostAfter, LostBefore, Rejected, Success};
+    prop::sample::select(vec![Success, Success, Rejected, LostBefore, LostAfter])
 }
 
 fn step() -> impl Strategy<Value = Step> {
@@ -70,8 +71,8 @@ fn step() -> impl Strategy<Value = Step> {
     prop_oneof![
         6 => (0..OWNERS, 0..KEYS.len(), prop::sample::select(vec![0, 0, 0, 1]), any::<bool>())
             .prop_map(|(owner, key, content, forced)| Step::Claim { owner, key, content, forced }),
-        6 => (0..OWNERS, course()).prop_map(|(owner, course)| Step::Send(owner, course)),
-        3 => (0..OWNERS, course()).prop_map(|(owner, course)| Step::Settle(owner, course)),
+        6 => (0..OWNERS, any_outcome()).prop_map(|(owner, course)| Step::Send(owner, course)),
+        3 => (0..OWNERS, any_outcome()).prop_map(|(owner, course)| Step::Settle(owner, course)),
         2 => (0..OWNERS).prop_map(Step::Release),
         1 => (0..OWNERS).prop_map(Step::Crash),
         4 => prop::sample::select(times.to_vec()).prop_map(Step::Pass),
@@ -91,7 +92,7 @@ enum Known {
         generation: u32,
     },
     Accepted {
-        answer: String,
+        response_body: String,
         generation: u32,
     },
 }
@@ -168,8 +169,8 @@ impl<B: StoreBench + QueueBench> Run<B> {
                 request.content.digest = CONTENTS[content].repeat(32);
                 self.claim(owner, request, forced).await;
             }
-            Step::Send(owner, course) => self.send(owner, course).await,
-            Step::Settle(owner, course) => self.settle(owner, course).await,
+            Step::Send(owner, outcome) => self.send(owner, outcome).await,
+            Step::Settle(owner, outcome) => self.settle(owner, outcome).await,
             Step::Release(owner) => self.release(owner).await,
             Step::Crash(owner) => self.owners[owner] = None,
             Step::Pass(ms) => {
@@ -182,7 +183,7 @@ impl<B: StoreBench + QueueBench> Run<B> {
                 self.instances[instance].set_wall(wall);
             }
         }
-        self.holds().await;
+        self.assert_invariants().await;
     }
 
     /// Returns the clock of the instance on which an owner runs.
@@ -194,27 +195,30 @@ impl<B: StoreBench + QueueBench> Run<B> {
         clippy::too_many_lines,
         reason = "one match on what the model says and what the store did"
     )]
-    async fn claim(&mut self, place: usize, new: ClaimRequest, forced: bool) {
-        let mut request = match &self.owners[place] {
+    async fn claim(&mut self, index: usize, new: ClaimRequest, forced: bool) {
+        let mut request = match &self.owners[index] {
             Some(owner) if owner.confirmed => return,
             Some(owner) => owner.request.clone(),
             None => new,
         };
         let key = KEYS.iter().position(|known| *known == request.key).unwrap();
         request.take_over = self.seen[key].filter(|_| forced);
-        let span = Deadline::start(&self.clock(place), LEASE);
+        let span = Deadline::start(&self.clock(index), LEASE);
         let now = self.bench.now();
         let claimed = self.bench.claim(&request).await;
-        let definite = self.owners[place].take().is_none_or(|owner| owner.definite);
+        let definite = self.owners[index].take().is_none_or(|owner| owner.definite);
         let content = &request.content.digest;
-        let is_other = self.contents.get(&key).is_some_and(|of| of != content);
+        let is_other = self
+            .contents
+            .get(&key)
+            .is_some_and(|stored| stored != content);
         match (self.model.get(&key), claimed) {
             (Some(_), ClaimResult::OtherEvent) => assert!(is_other, "the same content"),
             (Some(known), claimed) if is_other => {
                 panic!("{known:?} is another event's: {claimed:?}")
             }
-            (Some(Known::Accepted { answer, .. }), ClaimResult::Duplicate(claim)) => {
-                assert_eq!(answer.as_bytes(), answer_of(&claim));
+            (Some(Known::Accepted { response_body, .. }), ClaimResult::Duplicate(claim)) => {
+                assert_eq!(response_body.as_bytes(), response_body_of(&claim));
             }
             (
                 Some(Known::Processing {
@@ -270,22 +274,22 @@ impl<B: StoreBench + QueueBench> Run<B> {
                     definite,
                     confirmed,
                 };
-                self.owners[place] = Some(owner);
+                self.owners[index] = Some(owner);
             }
             other => panic!("{other:?}"),
         }
     }
 
-    async fn send(&mut self, place: usize, course: Course) {
-        let clock = self.clock(place);
+    async fn send(&mut self, index: usize, outcome: Course) {
+        let clock = self.clock(index);
         let now = self.bench.now();
-        let Some(owner) = self.owners[place].as_mut() else {
+        let Some(owner) = self.owners[index].as_mut() else {
             return;
         };
-        let reached = match course {
-            Course::Refused => return,
+        let reached = match outcome {
+            Course::Rejected => return,
             Course::LostBefore => false,
-            Course::Fine | Course::LostBehind => true,
+            Course::Success | Course::LostAfter => true,
         };
         if !reached {
             owner.definite = false;
@@ -311,8 +315,8 @@ impl<B: StoreBench + QueueBench> Run<B> {
                 .push((now, is_flagged)),
         }
         assert!(now - owner.claimed_at <= 200, "sent behind its lease");
-        match course {
-            Course::Fine => {
+        match outcome {
+            Course::Success => {
                 owner.confirmed = true;
                 self.acknowledged.push(id);
             }
@@ -320,24 +324,29 @@ impl<B: StoreBench + QueueBench> Run<B> {
         }
     }
 
-    async fn settle(&mut self, place: usize, course: Course) {
-        let Some(owner) = self.owners[place].as_ref().filter(|owner| owner.confirmed) else {
+    async fn settle(&mut self, index: usize, outcome: Course) {
+        let Some(owner) = self.owners[index].as_ref().filter(|owner| owner.confirmed) else {
             return;
         };
-        if matches!(course, Course::Refused | Course::LostBefore) {
+        if matches!(outcome, Course::Rejected | Course::LostBefore) {
             return;
         }
         let key = KEYS
             .iter()
             .position(|key| *key == owner.request.key)
             .unwrap();
-        let answer = format!("{:?}", owner.request.token);
+        let response_body = format!("{:?}", owner.request.token);
         let now = self.bench.now();
         let claim = Claim {
             first_at: owner.grant.first_at,
             expires_at: now / 1000 + DAY.as_secs(),
             body_sha256: owner.request.content.digest.clone(),
-            ..accepted(now, owner.request.token, owner.grant.generation, &answer)
+            ..accepted(
+                now,
+                owner.request.token,
+                owner.grant.generation,
+                &response_body,
+            )
         };
         self.bench.settle(KEYS[key], &claim).await;
         let generation = owner.grant.generation;
@@ -350,19 +359,24 @@ impl<B: StoreBench + QueueBench> Run<B> {
             None => false,
         };
         if !keeps {
-            self.model
-                .insert(key, Known::Accepted { answer, generation });
+            self.model.insert(
+                key,
+                Known::Accepted {
+                    response_body,
+                    generation,
+                },
+            );
         }
-        if matches!(course, Course::Fine) {
-            self.owners[place] = None;
+        if matches!(outcome, Course::Success) {
+            self.owners[index] = None;
         }
     }
 
-    async fn release(&mut self, place: usize) {
-        let Some(owner) = self.owners[place].take_if(|owner| !owner.confirmed) else {
+    async fn release(&mut self, index: usize) {
+        let Some(owner) = self.owners[index].take_if(|owner| !owner.confirmed) else {
             return;
         };
-        let how = if owner.definite && !owner.grant.taken_over {
+        let mode = if owner.definite && !owner.grant.taken_over {
             Release::Delete
         } else {
             Release::EndLease
@@ -370,37 +384,42 @@ impl<B: StoreBench + QueueBench> Run<B> {
         let token = owner.request.token;
         self.bench
             .store()
-            .release(&owner.request.key, token, how)
+            .release(&owner.request.key, token, mode)
             .await
             .unwrap();
         let key = KEYS
             .iter()
             .position(|key| *key == owner.request.key)
             .unwrap();
-        match (self.model.get_mut(&key), how) {
-            (Some(Known::Processing { token: held, .. }), Release::Delete) if *held == token => {
+        match (self.model.get_mut(&key), mode) {
+            (
+                Some(Known::Processing {
+                    token: owner_token, ..
+                }),
+                Release::Delete,
+            ) if *owner_token == token => {
                 self.model.remove(&key);
                 self.contents.remove(&key);
             }
             (
                 Some(Known::Processing {
-                    token: held,
+                    token: owner_token,
                     lease_until,
                     ..
                 }),
                 _,
-            ) if *held == token => {
+            ) if *owner_token == token => {
                 *lease_until = 0;
             }
             _ => {}
         }
     }
 
-    async fn holds(&self) {
+    async fn assert_invariants(&self) {
         for (key, name) in KEYS.iter().enumerate() {
-            let found = self.bench.look(name).await;
+            let found = self.bench.lookup(name).await;
             assert_eq!(
-                found.as_ref().map(known),
+                found.as_ref().map(model_state),
                 self.model.get(&key).cloned(),
                 "{name}"
             );
@@ -424,10 +443,10 @@ impl<B: StoreBench + QueueBench> Run<B> {
     }
 }
 
-fn known(claim: &Claim) -> Known {
+fn model_state(claim: &Claim) -> Known {
     match claim.state {
         ClaimState::Accepted => Known::Accepted {
-            answer: String::from_utf8(answer_of(claim).to_vec()).unwrap(),
+            response_body: String::from_utf8(response_body_of(claim).to_vec()).unwrap(),
             generation: claim.generation,
         },
         ClaimState::Processing => Known::Processing {
@@ -451,11 +470,11 @@ fn run<B: StoreBench + QueueBench>(bench: impl Future<Output = B>, steps: Vec<St
     });
 }
 
-fn cases(everyday: u32) -> ProptestConfig {
+fn cases(default_cases: u32) -> ProptestConfig {
     let set = std::env::var("MODEL_CASES").ok();
     ProptestConfig {
         failure_persistence: None,
-        ..ProptestConfig::with_cases(set.map_or(everyday, |text| text.parse().unwrap()))
+        ..ProptestConfig::with_cases(set.map_or(default_cases, |text| text.parse().unwrap()))
     }
 }
 

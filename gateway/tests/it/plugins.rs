@@ -69,7 +69,7 @@ pub(crate) fn presets(directory: &Path) -> OptionsFile {
 }
 
 #[test]
-fn every_published_signature_comes_out_as_its_provider_says() {
+fn every_published_signature_gives_its_documented_result() {
     let directories = plugins_with_vectors();
     assert!(directories.len() >= 7, "{directories:?}");
     for directory in directories {
@@ -234,14 +234,14 @@ fn every_spelling_of_a_body_verifies_as_it_was_sent() {
 }
 
 #[test]
-fn a_verifier_that_writes_the_body_anew_fails_on_three_of_four_spellings() {
+fn a_verifier_that_reserializes_the_body_fails_on_three_of_four_formats() {
     let verifies = |body: &&str| {
         let sent = hmac_sha256_hex(body.as_bytes());
         let parsed: serde_json::Value = serde_json::from_str(body).unwrap();
         sent == hmac_sha256_hex(parsed.to_string().as_bytes())
     };
-    let taken: Vec<_> = SPELLINGS.into_iter().filter(verifies).collect();
-    assert_eq!(taken, [r#"{"a":1}"#]);
+    let verified: Vec<_> = SPELLINGS.into_iter().filter(verifies).collect();
+    assert_eq!(verified, [r#"{"a":1}"#]);
 }
 
 /// Returns a Stripe delivery that was signed at [`NOW_MS`] and arrives `later_s` seconds later.
@@ -274,10 +274,14 @@ fn replayed(later_s: u64) -> Vector {
 fn a_stripe_delivery_replayed_ten_minutes_later_is_stale() {
     let outcomes = [0, 300, 301, 600].map(replayed);
     let report = vectors::run(&*STRIPE, &outcomes, &OptionsFile::default());
-    let what: Vec<_> = report.lines.iter().map(|line| line.what.as_str()).collect();
+    let description: Vec<_> = report
+        .lines
+        .iter()
+        .map(|line| line.description.as_str())
+        .collect();
     let stale = RejectKind::Stale.as_str();
     assert_eq!(
-        what,
+        description,
         [
             "accepted evt_1".to_owned(),
             "accepted evt_1".to_owned(),

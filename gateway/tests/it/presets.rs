@@ -26,7 +26,7 @@ const SECRET: &[u8] = b"00112233445566778899aabbccddeeff";
 pub(crate) static SHIPPED: LazyLock<Registry> = LazyLock::new(|| {
     let sandbox = Box::leak(Box::new(Sandbox::new(SandboxLimits::default()).unwrap()));
     let registry = Registry::open(sandbox, &built()).unwrap();
-    let refused: Vec<_> = registry.refused.iter().map(ToString::to_string).collect();
+    let refused: Vec<_> = registry.rejected.iter().map(ToString::to_string).collect();
     assert!(refused.is_empty(), "{refused:?}\nhint: run `make plugins`");
     registry
 });
@@ -67,19 +67,24 @@ pub(crate) fn shipped(name: &str) -> &'static WasmPlugin {
 }
 
 #[test]
-fn the_binary_holds_every_provider_of_the_tree_and_knows_its_manifest_uncompiled() {
+fn the_binary_embeds_every_provider_and_reads_its_manifest_without_compiling() {
     let directories = std::fs::read_dir(workspace().join("plugins")).unwrap();
     let plugins = directories.map(Result::unwrap);
     let plugins = plugins.filter(|entry| entry.path().join("manifest.json").is_file());
-    let mut of_tree = names();
-    of_tree.extend(plugins.map(|entry| entry.file_name().into_string().unwrap()));
+    let mut names_in_tree = names();
+    names_in_tree.extend(plugins.map(|entry| entry.file_name().into_string().unwrap()));
     let inside = hookgate_providers::shipped::all().map(|shipped| shipped.name().to_owned());
-    assert_eq!(inside.collect::<BTreeSet<_>>(), of_tree);
+    assert_eq!(inside.collect::<BTreeSet<_>>(), names_in_tree);
     let listed = Registry::default().manifests();
-    assert!(listed.iter().map(|manifest| &manifest.name).eq(&of_tree));
+    assert!(
+        listed
+            .iter()
+            .map(|manifest| &manifest.name)
+            .eq(&names_in_tree)
+    );
     for manifest in &listed {
-        let asked = shipped(&manifest.name).manifest();
-        assert_eq!(format!("{manifest:?}"), format!("{asked:?}"));
+        let compiled_manifest = shipped(&manifest.name).manifest();
+        assert_eq!(format!("{manifest:?}"), format!("{compiled_manifest:?}"));
     }
 }
 
@@ -141,16 +146,16 @@ pub(crate) fn delivery(request: SampleRequest) -> Delivery {
 }
 
 /// Returns whether the scheme signs the body, so that a modified body is rejected. Token schemes sign nothing.
-fn covers_body(of: &str, setup: &SourceSetup) -> bool {
+fn covers_body(base_plugin: &str, setup: &SourceSetup) -> bool {
     let signed = setup.options.get("signed").map_or("{body}", String::as_str);
-    !["token", "jwt", "microsoft-graph"].contains(&of) && signed.contains("{body")
+    !["token", "jwt", "microsoft-graph"].contains(&base_plugin) && signed.contains("{body")
 }
 
 #[test]
-fn every_presets_sample_is_accepted_with_its_id_and_a_changed_one_refused() {
+fn every_presets_sample_is_accepted_with_its_id_and_a_changed_one_rejected() {
     let mut accepted = 0;
     let mut unsigned = BTreeSet::new();
-    for (name, of) in presets() {
+    for (name, base_plugin) in presets() {
         let plugin = shipped(&name);
         let setup = setup(plugin);
         let request = match signed(plugin, &setup) {
@@ -173,18 +178,24 @@ fn every_presets_sample_is_accepted_with_its_id_and_a_changed_one_refused() {
         };
         let has_id = setup.options.contains_key("id") || plugin.manifest().every_delivery_has_id;
         assert!(!has_id || event.id.is_some(), "{name}: {event:?}");
-        if covers_body(&of, &setup) {
+        if covers_body(&base_plugin, &setup) {
             let mut body = changed.body.to_vec();
             body.insert(1, b' ');
             changed.body = body.into();
-            let refused = verdict(plugin, &setup, changed);
-            assert!(matches!(refused, Verdict::Reject(_)), "{name}: {refused:?}");
+            let rejected = verdict(plugin, &setup, changed);
+            assert!(
+                matches!(rejected, Verdict::Reject(_)),
+                "{name}: {rejected:?}"
+            );
         } else {
             // The body is not signed, so check that the request is rejected by a source without this secret instead.
             let mut other = Arc::into_inner(self::setup(plugin)).unwrap();
             other.keys = plugin.manifest().keyring();
-            let refused = verdict(plugin, &Arc::new(other), changed);
-            assert!(matches!(refused, Verdict::Reject(_)), "{name}: {refused:?}");
+            let rejected = verdict(plugin, &Arc::new(other), changed);
+            assert!(
+                matches!(rejected, Verdict::Reject(_)),
+                "{name}: {rejected:?}"
+            );
         }
         accepted += 1;
     }
@@ -206,9 +217,12 @@ fn every_presets_sample_is_accepted_with_its_id_and_a_changed_one_refused() {
 }
 
 /// Returns variants of the request in which the signature header is damaged in ways that can happen in transit.
-fn mistreated(request: &SampleRequest, header: &HeaderName) -> Vec<(&'static str, SampleRequest)> {
+fn damaged_variants(
+    request: &SampleRequest,
+    header: &HeaderName,
+) -> Vec<(&'static str, SampleRequest)> {
     let good = request.headers[header].clone();
-    let with = |values: &[&[u8]]| {
+    let request_with = |values: &[&[u8]]| {
         let mut request = request.clone();
         request.headers.remove(header);
         for value in values {
@@ -221,19 +235,28 @@ fn mistreated(request: &SampleRequest, header: &HeaderName) -> Vec<(&'static str
     let mut cut = good.as_bytes().to_vec();
     cut.pop();
     vec![
-        ("missing", with(&[])),
-        ("empty", with(&[b""])),
-        ("junk", with(&[b"=,;v1= t=,,{}"])),
-        ("not UTF-8", with(&[b"\xff\xfe\xfd"])),
-        ("without its last character", with(&[&cut])),
-        ("good, then another", with(&[good.as_bytes(), b"junk"])),
-        ("another, then good", with(&[b"junk", good.as_bytes()])),
-        ("ten thousand elements", with(&[&b"a=b,".repeat(5_000)])),
+        ("missing", request_with(&[])),
+        ("empty", request_with(&[b""])),
+        ("junk", request_with(&[b"=,;v1= t=,,{}"])),
+        ("not UTF-8", request_with(&[b"\xff\xfe\xfd"])),
+        ("without its last character", request_with(&[&cut])),
+        (
+            "good, then another",
+            request_with(&[good.as_bytes(), b"junk"]),
+        ),
+        (
+            "another, then good",
+            request_with(&[b"junk", good.as_bytes()]),
+        ),
+        (
+            "ten thousand elements",
+            request_with(&[&b"a=b,".repeat(5_000)]),
+        ),
     ]
 }
 
 #[test]
-fn every_provider_refuses_a_signature_that_is_missing_empty_doubled_or_malformed() {
+fn every_provider_rejects_a_signature_that_is_missing_empty_doubled_or_malformed() {
     let mut tried = 0;
     for name in SHIPPED.names() {
         let plugin = shipped(name);
@@ -247,20 +270,24 @@ fn every_provider_refuses_a_signature_that_is_missing_empty_doubled_or_malformed
         let Some(header) = header.filter(|header| request.headers.contains_key(header)) else {
             continue;
         };
-        for (what, request) in mistreated(&request, &header) {
+        for (description, request) in damaged_variants(&request, &header) {
             match verdict(plugin, &setup, request) {
-                Verdict::Reject(refused) => {
-                    assert!(!refused.reason.is_empty(), "{name}, {what}: no reason");
+                Verdict::Reject(rejected) => {
+                    assert!(
+                        !rejected.reason.is_empty(),
+                        "{name}, {description}: no reason"
+                    );
                 }
                 // A request without any signature may be a handshake, which is fine because it creates no event.
                 Verdict::Respond(_)
-                    if ["missing", "empty"].contains(&what)
+                    if ["missing", "empty"].contains(&description)
                         && plugin.manifest().handshake.is_some() => {}
                 // If the scheme allows several signature lists, one match is enough, whether the lists are in one
                 // header line or two.
                 Verdict::Accept(_)
-                    if what.contains("good") && setup.options.contains_key("list_separator") => {}
-                other => panic!("{name} takes a signature that is {what}: {other:?}"),
+                    if description.contains("good")
+                        && setup.options.contains_key("list_separator") => {}
+                other => panic!("{name} takes a signature that is {description}: {other:?}"),
             }
         }
         tried += 1;
@@ -271,8 +298,8 @@ fn every_provider_refuses_a_signature_that_is_missing_empty_doubled_or_malformed
 /// Each body is signed correctly, so any rejection is due to its content. No plugin may trap.
 #[test]
 fn no_provider_fails_on_bodies_that_are_empty_deep_or_not_text() {
-    let deep = [b"[".repeat(50_000), b"]".repeat(50_000)].concat();
-    let bodies: [&[u8]; 5] = [b"", b"\xff\x00\xfe{", b"{", b"null", &deep];
+    let deeply_nested = [b"[".repeat(50_000), b"]".repeat(50_000)].concat();
+    let bodies: [&[u8]; 5] = [b"", b"\xff\x00\xfe{", b"{", b"null", &deeply_nested];
     for name in SHIPPED.names() {
         let plugin = shipped(name);
         let setup = setup(plugin);
@@ -289,7 +316,7 @@ fn no_provider_fails_on_bodies_that_are_empty_deep_or_not_text() {
 /// Returns the test vectors of the plugins that have presets, grouped by preset name.
 pub(crate) fn vectors_by_name() -> BTreeMap<String, Vec<Vector>> {
     // The vectors use different names for some providers.
-    let known_as = |name: &str| match name {
+    let provider_name = |name: &str| match name {
         "bitbucket-server" | "atlassian-jira-bitbucket" => "bitbucket".to_owned(),
         "adyen" => "adyen-platform".to_owned(),
         "convoy-simple-sha256-hex" => "convoy".to_owned(),
@@ -301,7 +328,7 @@ pub(crate) fn vectors_by_name() -> BTreeMap<String, Vec<Vector>> {
     let mut all = BTreeMap::<_, Vec<_>>::new();
     for directory in with_presets() {
         for vector in vectors::read(&directory.join("vectors.json")).unwrap() {
-            all.entry(known_as(&vector.provider))
+            all.entry(provider_name(&vector.provider))
                 .or_default()
                 .push(vector);
         }
@@ -337,9 +364,10 @@ fn published_signatures_verify_by_the_presets_options_alone() {
         }
     }
     for name in names {
-        let says = shipped(&name).manifest().evidence == Some(Evidence::PublishedSignatures);
+        let declares_published =
+            shipped(&name).manifest().evidence == Some(Evidence::PublishedSignatures);
         assert_eq!(
-            says,
+            declares_published,
             verified.contains(&name),
             "{name}: what its evidence is"
         );
@@ -360,7 +388,7 @@ fn published_sources() -> BTreeSet<String> {
 
 /// Checks the rows of `docs/reference/providers.md`. Set `UPDATE=1` to regenerate them.
 #[test]
-fn the_list_of_providers_is_made_of_the_manifests() {
+fn the_provider_list_is_generated_from_the_manifests() {
     let path = workspace().join("docs/reference/providers.md");
     let stored = std::fs::read_to_string(&path).unwrap();
     let mut page = stored[..stored.find("| [`").unwrap()].to_owned();
@@ -379,7 +407,10 @@ fn the_list_of_providers_is_made_of_the_manifests() {
             (manifest.needs_public_url, "`public_url`"),
             (!manifest.key_hosts.is_empty(), "`key_hosts`"),
         ];
-        let settings = settings.into_iter().filter(|it| it.0).map(|it| it.1.into());
+        let settings = settings
+            .into_iter()
+            .filter(|setting| setting.0)
+            .map(|setting| setting.1.into());
         let options = manifest.options.iter().filter(|option| {
             let guards = option.guards.is_some() && option.guards_with.is_empty();
             option.default.is_none() && (option.required || guards)
@@ -425,7 +456,7 @@ fn the_list_of_providers_is_made_of_the_manifests() {
 /// A manifest that claims evidence must give the date on which it was checked. A claim that was never checked against a
 /// source is not evidence.
 #[test]
-fn whatever_is_known_by_evidence_says_when_that_was_checked() {
+fn all_provider_evidence_has_the_date_it_was_checked() {
     for name in SHIPPED.names() {
         let manifest = shipped(name).manifest();
         let is_known = manifest
@@ -437,7 +468,7 @@ fn whatever_is_known_by_evidence_says_when_that_was_checked() {
 
 /// Without a grammar, a typo in an option would not be noticed until the first real delivery.
 #[test]
-fn every_shipped_option_has_a_grammar_and_every_default_fits_it() {
+fn every_shipped_option_has_a_grammar_and_every_default_matches_it() {
     let mut options = 0;
     for name in SHIPPED.names() {
         let plugin = SHIPPED.get(name).unwrap();
@@ -468,7 +499,7 @@ fn every_shipped_option_has_a_grammar_and_every_default_fits_it() {
 /// The plugin rejects each of these values as bad configuration. The host must detect them first, so that no delivery
 /// fails because of them.
 #[test]
-fn what_a_generic_plugin_calls_bad_configuration_its_grammar_does_too() {
+fn options_that_a_generic_plugin_rejects_also_fail_its_grammar() {
     let bad = [
         ("hmac", "algorithm", "hmac-sha265"),
         ("hmac", "encoding", "hexx"),
@@ -522,10 +553,13 @@ fn what_a_generic_plugin_calls_bad_configuration_its_grammar_does_too() {
             .into(),
             ..SourceSetup::default()
         };
-        let tried = plugin.try_out(&setup.into());
+        let tried = plugin.run_trial(&setup.into());
         match tried {
-            TrialResult::Misconfigured(what) => {
-                assert!(what.starts_with(option), "{name}: {option}: {what}");
+            TrialResult::Misconfigured(description) => {
+                assert!(
+                    description.starts_with(option),
+                    "{name}: {option}: {description}"
+                );
             }
             // The `token` plugin reads this option only when a request contains a token.
             TrialResult::Unknown if name == "token" && option == "encoding" => {}
@@ -547,8 +581,8 @@ fn public_keys() -> Vec<PublicKey> {
 
 /// A source that configures only its secrets must never be reported as misconfigured.
 #[test]
-fn every_shipped_plugin_that_is_tried_out_fits_or_says_nothing() {
-    let mut fits = 0;
+fn the_trial_run_of_every_shipped_plugin_passes_or_is_inconclusive() {
+    let mut passed = 0;
     let mut unknown = Vec::new();
     for name in SHIPPED.names() {
         let plugin = shipped(name);
@@ -569,14 +603,14 @@ fn every_shipped_plugin_that_is_tried_out_fits_or_says_nothing() {
         {
             continue;
         }
-        match plugin.try_out(&Arc::new(setup)) {
-            TrialResult::Fits => fits += 1,
+        match plugin.run_trial(&Arc::new(setup)) {
+            TrialResult::Passed => passed += 1,
             TrialResult::Unknown => unknown.push(name),
             wrong => panic!("{name}: {wrong:?}"),
         }
     }
     assert!(
-        fits > 150,
-        "{fits} fit, and of these nothing is known: {unknown:?}"
+        passed > 150,
+        "{passed} fit, and of these nothing is known: {unknown:?}"
     );
 }

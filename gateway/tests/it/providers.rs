@@ -34,12 +34,12 @@ fn setup(plugin: &WasmPlugin) -> Arc<SourceSetup> {
 
 /// Returns the plugin's sample delivery with this body and these headers, correctly signed.
 fn delivery(plugin: &WasmPlugin, headers: &[(&str, &str)], body: &str) -> Delivery {
-    let own = |(name, value): &(&str, &str)| ((*name).to_owned(), (*value).to_owned());
+    let to_owned = |(name, value): &(&str, &str)| ((*name).to_owned(), (*value).to_owned());
     let draft = SampleValues {
         path: "/in/acme/x".into(),
         id: "the-id".into(),
         now_ms: NOW_MS,
-        headers: headers.iter().map(own).collect(),
+        headers: headers.iter().map(to_owned).collect(),
         body: Some(body.to_owned().into()),
     };
     let request = sample::sign(plugin, &setup(plugin), &draft).unwrap();
@@ -61,7 +61,7 @@ fn event(name: &str, headers: &[(&str, &str)], body: &str) -> Event {
 }
 
 /// Returns the event's type and ordering key.
-fn shown(event: &Event) -> (Option<&str>, Option<&str>) {
+fn type_and_key(event: &Event) -> (Option<&str>, Option<&str>) {
     (event.event_type.as_deref(), event.ordering_key.as_deref())
 }
 
@@ -69,7 +69,7 @@ const FORM: (&str, &str) = ("content-type", "application/x-www-form-urlencoded")
 
 #[test]
 fn a_shopify_resource_keeps_its_order_from_creation_to_deletion() {
-    let of = |topic: &str, body: &str| {
+    let event_for = |topic: &str, body: &str| {
         let event = event("shopify", &[("x-shopify-topic", topic)], body);
         assert_eq!(event.id.as_deref(), Some("the-id"));
         assert_eq!(event.event_type.as_deref(), Some(topic));
@@ -77,17 +77,20 @@ fn a_shopify_resource_keeps_its_order_from_creation_to_deletion() {
     };
     let whole = r#"{"id":788032119674292922,"admin_graphql_api_id":"gid://shopify/Product/7"}"#;
     let key = Some("products/788032119674292922".to_owned());
-    assert_eq!(of("products/create", whole), key);
-    assert_eq!(of("products/delete", r#"{"id":788032119674292922}"#), key);
+    assert_eq!(event_for("products/create", whole), key);
+    assert_eq!(
+        event_for("products/delete", r#"{"id":788032119674292922}"#),
+        key
+    );
     let level = r#"{"inventory_item_id":271878346596884015,"location_id":24826418}"#;
     let key = Some("inventory_levels/271878346596884015".to_owned());
-    assert_eq!(of("inventory_levels/update", level), key);
-    assert_eq!(of("shop/redact", r#"{"shop_id":1}"#), None);
+    assert_eq!(event_for("inventory_levels/update", level), key);
+    assert_eq!(event_for("shop/redact", r#"{"shop_id":1}"#), None);
 }
 
 #[test]
-fn a_slack_event_is_ordered_by_its_channel_wherever_that_stands() {
-    let of = |event_json: &str| {
+fn a_slack_event_is_ordered_by_its_channel_in_any_location() {
+    let event_for = |event_json: &str| {
         let body = format!(
             r#"{{"type":"event_callback","event_id":"Ev1","event_time":1760000000,"event":{event_json}}}"#
         );
@@ -95,27 +98,30 @@ fn a_slack_event_is_ordered_by_its_channel_wherever_that_stands() {
         assert_eq!(event.id.as_deref(), Some("Ev1"));
         assert_eq!(event.occurred_at, Some(NOW_MS));
         assert!(event.response.is_none());
-        let (kind, key) = shown(&event);
+        let (kind, key) = type_and_key(&event);
         format!("{} {}", kind.unwrap(), key.unwrap_or("-"))
     };
-    assert_eq!(of(r#"{"type":"message","channel":"C1"}"#), "message C1");
     assert_eq!(
-        of(r#"{"type":"channel_rename","channel":{"id":"C2","name":"n"}}"#),
+        event_for(r#"{"type":"message","channel":"C1"}"#),
+        "message C1"
+    );
+    assert_eq!(
+        event_for(r#"{"type":"channel_rename","channel":{"id":"C2","name":"n"}}"#),
         "channel_rename C2"
     );
     assert_eq!(
-        of(r#"{"type":"reaction_added","user":"U1","item":{"channel":"C3"}}"#),
+        event_for(r#"{"type":"reaction_added","user":"U1","item":{"channel":"C3"}}"#),
         "reaction_added C3"
     );
     assert_eq!(
-        of(r#"{"type":"team_join","user":{"id":"U1"}}"#),
+        event_for(r#"{"type":"team_join","user":{"id":"U1"}}"#),
         "team_join U1"
     );
-    assert_eq!(of(r#"{"type":"emoji_changed"}"#), "emoji_changed -");
+    assert_eq!(event_for(r#"{"type":"emoji_changed"}"#), "emoji_changed -");
 }
 
 #[test]
-fn slack_forms_have_no_id_and_are_answered_with_nothing_to_show() {
+fn slack_forms_have_no_id_and_get_an_empty_response() {
     let payload = "payload=%7B%22type%22%3A%22block_actions%22%2C%22channel%22%3A%7B%22id%22%3A%22C1%22%7D%7D";
     let command = "command=%2Fdeploy&channel_id=C2&text=now&trigger_id=1.2.3";
     for (body, kind, channel) in [
@@ -123,7 +129,7 @@ fn slack_forms_have_no_id_and_are_answered_with_nothing_to_show() {
         (command, "slash_command", "C2"),
     ] {
         let event = event("slack", &[FORM], body);
-        assert_eq!(shown(&event), (Some(kind), Some(channel)));
+        assert_eq!(type_and_key(&event), (Some(kind), Some(channel)));
         assert_eq!((event.id.as_deref(), event.signed_at), (None, Some(NOW_MS)));
         let response = event.response.unwrap();
         assert_eq!((response.status, response.body.len()), (Some(200), 0));
@@ -131,24 +137,27 @@ fn slack_forms_have_no_id_and_are_answered_with_nothing_to_show() {
 }
 
 #[test]
-fn a_twilio_event_is_named_and_ordered_by_what_it_is_about() {
-    let of = |body: &str| {
+fn a_twilio_event_is_identified_and_ordered_by_its_resource() {
+    let event_for = |body: &str| {
         let event = event("twilio", &[FORM], body);
         assert_eq!(event.id.as_deref(), Some("the-id"));
         assert_eq!(&*event.response.as_ref().unwrap().body, b"<Response/>");
-        let (kind, key) = shown(&event);
+        let (kind, key) = type_and_key(&event);
         format!("{} {}", kind.unwrap_or("-"), key.unwrap_or("-"))
     };
     assert_eq!(
-        of("SmsSid=SM1&SmsStatus=sent&MessageStatus=sent&MessageSid=SM1"),
+        event_for("SmsSid=SM1&SmsStatus=sent&MessageStatus=sent&MessageSid=SM1"),
         "message.sent SM1"
     );
-    assert_eq!(of("CallSid=CA1&CallStatus=completed"), "call.completed CA1");
     assert_eq!(
-        of("CallSid=CA1&ConferenceSid=CF1&StatusCallbackEvent=participant-join"),
+        event_for("CallSid=CA1&CallStatus=completed"),
+        "call.completed CA1"
+    );
+    assert_eq!(
+        event_for("CallSid=CA1&ConferenceSid=CF1&StatusCallbackEvent=participant-join"),
         "conference.participant-join CF1"
     );
-    assert_eq!(of("Other=1"), "- -");
+    assert_eq!(event_for("Other=1"), "- -");
 }
 
 #[test]
@@ -178,12 +187,16 @@ fn twilios_url_may_be_signed_with_or_without_its_port() {
             body: request.body,
         }
     };
-    let with = "https://h.example:443/a";
-    let without = "https://h.example/a";
-    for (signed, configured) in [(with, without), (without, with)] {
+    let with_port = "https://h.example:443/a";
+    let without_port = "https://h.example/a";
+    for (signed, configured) in [(with_port, without_port), (without_port, with_port)] {
         accepted(verdict(&plugin, delivery(signed), &signed_for(configured)));
     }
-    let other = verdict(&plugin, delivery("https://h.example/b"), &signed_for(with));
+    let other = verdict(
+        &plugin,
+        delivery("https://h.example/b"),
+        &signed_for(with_port),
+    );
     assert!(matches!(
         other,
         hookgate_backend::delivery::Verdict::Reject(_)
@@ -218,7 +231,7 @@ proptest! {
         delivery.headers.insert("webhook-signature", elements.join(&gap).parse().unwrap());
         let event = accepted(verdict(&*STANDARD, delivery, &setup(&STANDARD)));
         prop_assert_eq!(event.id.as_deref(), Some("the-id"));
-        prop_assert_eq!(shown(&event), (Some("a.b"), Some("7")));
+        prop_assert_eq!(type_and_key(&event), (Some("a.b"), Some("7")));
         prop_assert_eq!(event.signed_at, Some(NOW_MS));
     }
 }
@@ -226,7 +239,7 @@ proptest! {
 /// Checks that an authentic event is never rejected because its id, type or ordering key cannot be extracted. The cases
 /// are a list, a duplicate key, an incomplete character, and a body in a format that the provider does not use.
 #[test]
-fn an_authentic_event_is_not_refused_because_of_its_labels() {
+fn an_authentic_event_is_not_rejected_because_of_its_labels() {
     let bodies = [
         r#"{"id":["a"],"type":{},"event":[],"created":[],"repository":{"id":[]},"trigger":{},"event_id":[]}"#,
         r#"{"id":"a","id":"b","type":"a","type":"b","event":"a","event":"b","event_id":"a","event_id":"b"}"#,
@@ -273,7 +286,7 @@ fn an_authentic_event_is_not_refused_because_of_its_labels() {
 }
 
 #[test]
-fn a_batch_is_known_by_the_ids_of_all_its_items() {
+fn a_batch_is_identified_by_the_ids_of_all_its_items() {
     let two = r#"[{"eventId":1,"subscriptionId":2,"occurredAt":3},{"eventId":4,"subscriptionId":5,"occurredAt":6}]"#;
     let id = |body: &str| event("hubspot", &[], body).id;
     assert_eq!(id(two).as_deref(), Some("1/2/3,4/5/6"));
@@ -282,10 +295,10 @@ fn a_batch_is_known_by_the_ids_of_all_its_items() {
 }
 
 #[test]
-fn an_unsent_message_is_another_event_than_the_message() {
-    let id = |more: &str| {
+fn unsending_a_message_is_a_separate_event() {
+    let id = |extra_fields: &str| {
         let body = format!(
-            r#"{{"entry":[{{"messaging":[{{"sender":{{"id":"u"}},"message":{{"mid":"m_1"{more}}}}}]}}]}}"#
+            r#"{{"entry":[{{"messaging":[{{"sender":{{"id":"u"}},"message":{{"mid":"m_1"{extra_fields}}}}}]}}]}}"#
         );
         event("meta", &[], &body).id
     };
@@ -295,7 +308,7 @@ fn an_unsent_message_is_another_event_than_the_message() {
 
 /// Computing a batch's id requires reading every item. That cost must not cause even the largest batch to be rejected.
 #[test]
-fn a_batch_as_large_as_a_body_may_be_is_accepted() {
+fn a_batch_of_the_maximum_body_size_is_accepted() {
     // The test limits this thread's CPU time below, to the time that a gateway allows for a 6 MiB delivery. The
     // wall-clock limit is raised because it would also count other work on a busy machine.
     let limits = SandboxLimits {
@@ -315,8 +328,11 @@ fn a_batch_as_large_as_a_body_may_be_is_accepted() {
         let delivery = delivery(&plugin, &[], &body);
         let before = computed();
         let event = accepted(verdict(&plugin, delivery, &setup));
-        let taken = computed().saturating_sub(before);
-        assert!(taken < Duration::from_secs(4), "{items} items: {taken:?}");
+        let cpu_used = computed().saturating_sub(before);
+        assert!(
+            cpu_used < Duration::from_secs(4),
+            "{items} items: {cpu_used:?}"
+        );
         event.id
     };
     assert!(id(100, 90_000).is_some());

@@ -22,7 +22,7 @@ use hookgate_redis::{RedisSettings, RedisStore, RedisTimeouts};
 const CALL: Duration = Duration::from_millis(300);
 
 fn skew() -> Arc<ClockSkew> {
-    Arc::new(ClockSkew::of("redis"))
+    Arc::new(ClockSkew::new("redis"))
 }
 
 fn settings(url: String) -> RedisSettings {
@@ -38,7 +38,7 @@ fn settings(url: String) -> RedisSettings {
 }
 
 /// Returns the test settings with the short call timeout.
-fn hasty(url: String) -> RedisSettings {
+fn short_timeout_settings(url: String) -> RedisSettings {
     let mut settings = settings(url);
     settings.timeouts.call = CALL;
     settings

@@ -40,19 +40,19 @@ fn setup(plugin: &WasmPlugin, options: &[(&str, &str)]) -> SourceSetup {
     }
     let defaults = manifest.options.iter();
     let defaults = defaults.filter_map(|o| Some((o.name.clone(), o.default.clone()?)));
-    let given = options
+    let configured = options
         .iter()
         .map(|(name, value)| ((*name).into(), (*value).into()));
     SourceSetup {
         keys,
-        options: defaults.chain(given).collect::<BTreeMap<_, _>>(),
+        options: defaults.chain(configured).collect::<BTreeMap<_, _>>(),
         public_url: Some("https://hooks.example/in/acme/orders".into()),
         ..SourceSetup::default()
     }
 }
 
 /// Returns the options that a plugin needs, in addition to its secrets, before it accepts any delivery.
-fn needed(name: &str) -> &'static [(&'static str, &'static str)] {
+fn required_options(name: &str) -> &'static [(&'static str, &'static str)] {
     match name {
         "hmac" => &[("header", "X-Acme"), ("prefix", "v9="), ("id", "json:/id")],
         "token" => &[("token", "header:X-Acme")],
@@ -79,16 +79,16 @@ const UNSIGNED: [(&str, &str); 11] = [
 
 #[test]
 fn every_plugins_sample_can_be_signed_and_is_accepted() {
-    let mut refused = Vec::new();
+    let mut rejected = Vec::new();
     let mut signed = 0;
     for directory in plugins_with_vectors() {
         let name = directory.file_name().unwrap().to_str().unwrap();
         let plugin = plugin(name);
-        let setup = Arc::new(setup(&plugin, needed(name)));
+        let setup = Arc::new(setup(&plugin, required_options(name)));
         let request = match sample::sign(&plugin, &setup, &draft()) {
             Ok(request) => request,
             Err(error) => {
-                refused.push((name.to_owned(), error.to_string()));
+                rejected.push((name.to_owned(), error.to_string()));
                 continue;
             }
         };
@@ -112,13 +112,13 @@ fn every_plugins_sample_can_be_signed_and_is_accepted() {
         );
         signed += 1;
     }
-    refused.retain(|(name, _)| !UNSIGNED.iter().any(|(known, _)| known == name));
-    assert!(refused.is_empty(), "{refused:#?}");
+    rejected.retain(|(name, _)| !UNSIGNED.iter().any(|(known, _)| known == name));
+    assert!(rejected.is_empty(), "{rejected:#?}");
     assert!(signed >= 28, "{signed}");
 }
 
 #[test]
-fn every_signature_in_a_header_is_made_anew_a_day_later_for_the_same_event() {
+fn every_header_signature_can_be_regenerated_a_day_later_for_the_same_event() {
     let later = NOW_MS + 86_400_000;
     let mut signed = 0;
     for name in SHIPPED.names() {
@@ -128,17 +128,17 @@ fn every_signature_in_a_header_is_made_anew_a_day_later_for_the_same_event() {
             continue;
         };
         let sample = plugin.manifest().sample.as_ref().unwrap();
-        let elsewhere = format!("{} {}", sample.target, sample.body);
-        if elsewhere.contains("{signature") {
+        let target_and_body = format!("{} {}", sample.target, sample.body);
+        if target_and_body.contains("{signature") {
             continue;
         }
         let new = sample::sign_again(plugin, &setup, &old, draft().path, later);
         let new = new.unwrap_or_else(|error| panic!("{name}: {error}"));
         assert_eq!((&new.target, &new.body), (&old.target, &old.body), "{name}");
-        let [old, new] =
-            [old, new].map(|it| crate::plugins::accepted(presets::verdict(plugin, &setup, it)));
+        let [old, new] = [old, new]
+            .map(|request| crate::plugins::accepted(presets::verdict(plugin, &setup, request)));
         assert_eq!(new.id, old.id, "{name}");
-        if !elsewhere.contains("{timestamp") {
+        if !target_and_body.contains("{timestamp") {
             assert_eq!(new.signed_at, old.signed_at.map(|_| later), "{name}");
         }
         signed += 1;
@@ -147,7 +147,7 @@ fn every_signature_in_a_header_is_made_anew_a_day_later_for_the_same_event() {
 }
 
 #[test]
-fn headers_and_body_take_the_place_of_the_samples_before_it_is_signed() {
+fn custom_headers_and_body_replace_those_of_the_sample_before_signing() {
     let plugin = plugin("hmac");
     let options = [
         ("header", "X-Orders-Signature"),
@@ -156,8 +156,11 @@ fn headers_and_body_take_the_place_of_the_samples_before_it_is_signed() {
         ("timestamp", "header:X-Orders-Timestamp"),
     ];
     let setup = Arc::new(setup(&plugin, &options));
-    let refused = sample::sign(&plugin, &setup, &draft()).unwrap_err();
-    assert!(matches!(refused, SampleError::Refused { .. }), "{refused}");
+    let rejected = sample::sign(&plugin, &setup, &draft()).unwrap_err();
+    assert!(
+        matches!(rejected, SampleError::Rejected { .. }),
+        "{rejected}"
+    );
     let mut draft = draft();
     draft.headers = vec![("X-Orders-Timestamp".into(), "{timestamp}".into())];
     draft.body = Some(b"{id} as it is".as_slice().into());
@@ -185,7 +188,7 @@ fn the_first_active_value_signs() {
 }
 
 #[test]
-fn what_only_the_provider_can_sign_is_an_error_that_says_so() {
+fn signing_a_sample_that_only_the_provider_can_sign_is_an_explained_error() {
     let plugin = plugin("standard-webhooks");
     let public = PublicKey::decode(KeyForm::Raw, b"an Ed25519 key that is 32 bytes!", None);
     let mut setup = SourceSetup {

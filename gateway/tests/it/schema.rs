@@ -12,8 +12,8 @@ fn read(path: &std::path::Path) -> Value {
     serde_json::from_slice(&std::fs::read(path).unwrap()).unwrap()
 }
 
-fn keys(of: &Value) -> BTreeSet<String> {
-    let object = of.as_object().cloned().unwrap_or_default();
+fn keys(json_object: &Value) -> BTreeSet<String> {
+    let object = json_object.as_object().cloned().unwrap_or_default();
     object.into_iter().map(|(key, _)| key).collect()
 }
 
@@ -38,24 +38,24 @@ fn foreign(preset: &Value, schema: &Value) -> Vec<String> {
 #[test]
 fn the_schema_knows_every_key_of_the_presets() {
     let schema = read(&workspace().join("docs/preset.schema.json"));
-    let mut tried = 0;
+    let mut checked = 0;
     for directory in std::fs::read_dir(workspace().join("plugins")).unwrap() {
         let presets = directory.unwrap().path().join("presets");
         for file in std::fs::read_dir(presets).into_iter().flatten() {
             let path = file.unwrap().path();
             let unknown = foreign(&read(&path), &schema);
             assert!(unknown.is_empty(), "{}: {unknown:?}", path.display());
-            tried += 1;
+            checked += 1;
         }
     }
-    assert!(tried >= 160, "{tried}");
+    assert!(checked >= 160, "{checked}");
 }
 
 #[test]
-fn the_schema_of_manifests_knows_every_key_of_the_plugins_and_leaves_the_rest_to_that_of_presets() {
+fn the_manifest_schema_has_every_plugin_key_and_defers_to_the_preset_schema() {
     let schema = read(&workspace().join("docs/manifest.schema.json"));
     let of_presets = read(&workspace().join("docs/preset.schema.json"));
-    let mut tried = 0;
+    let mut checked = 0;
     for directory in std::fs::read_dir(workspace().join("plugins")).unwrap() {
         let path = directory.unwrap().path().join("manifest.json");
         if !path.exists() {
@@ -69,9 +69,9 @@ fn the_schema_of_manifests_knows_every_key_of_the_plugins_and_leaves_the_rest_to
             unknown.extend(keys(option).into_iter().filter(|key| !known.contains(key)));
         }
         assert!(unknown.is_empty(), "{}: {unknown:?}", path.display());
-        tried += 1;
+        checked += 1;
     }
-    assert!(tried >= 30, "{tried}");
+    assert!(checked >= 30, "{checked}");
     let mut shared = keys(&of_presets["properties"]);
     shared.retain(|key| !["of", "required", "guards"].contains(&key.as_str()));
     assert_eq!(keys(&schema["properties"]), shared);

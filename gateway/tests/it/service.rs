@@ -3,7 +3,7 @@
 use hookgate_service::CheckScope;
 
 #[test]
-fn a_check_tries_the_store_only_where_it_is_live() {
+fn only_a_live_check_probes_the_store() {
     let directory = tempfile::tempdir().unwrap();
     let file = directory.path().join("hookgate.toml");
     let text = "admin.listen = \"127.0.0.1:0\"\nplugins.directory = \".\"\nstore.path = \"hookgate.toml\"\n";

@@ -64,7 +64,7 @@ fn setup(plugin: &WasmPlugin) -> Arc<SourceSetup> {
 }
 
 /// Pads a sample body to `size` bytes while keeping it in the provider's format.
-fn grown(sample: &str, size: usize) -> String {
+fn padded_to_size(sample: &str, size: usize) -> String {
     let body = sample
         .replace("{id}", "evt_1")
         .replace("{timestamp:ms}", &NOW_MS.to_string())
@@ -91,7 +91,7 @@ fn draft(body: String) -> SampleValues {
 
 #[test]
 fn no_signed_body_within_the_limit_exhausts_a_plugin() {
-    let of_plugin = |(name, plugin): (&str, &WasmPlugin)| {
+    let check_plugin = |(name, plugin): (&str, &WasmPlugin)| {
         let Some(sample) = &plugin.manifest().sample else {
             return 0;
         };
@@ -101,7 +101,7 @@ fn no_signed_body_within_the_limit_exhausts_a_plugin() {
         }
         let setup = setup(plugin);
         let is_accepted = |size: &usize| {
-            let body = grown(&sample.body, size * MIB);
+            let body = padded_to_size(&sample.body, size * MIB);
             match sample::sign(plugin, &setup, &draft(body)) {
                 Err(SampleError::Fault(fault)) => panic!("{name}, {size} MiB: {fault}"),
                 signed => signed.is_ok(),
@@ -109,7 +109,7 @@ fn no_signed_body_within_the_limit_exhausts_a_plugin() {
         };
         [1, 5, 10].iter().filter(|size| is_accepted(size)).count()
     };
-    let accepted: usize = plugins().into_par_iter().map(of_plugin).sum();
+    let accepted: usize = plugins().into_par_iter().map(check_plugin).sum();
     assert!(accepted >= 3 * 15, "{accepted}");
 }
 
@@ -144,17 +144,19 @@ fn hostile(size: usize) -> Vec<(&'static str, String)> {
 }
 
 /// Returns a description of each body that makes the plugin exceed its limits.
-fn exhausting(plugin: &WasmPlugin, bodies: &[(&'static str, String)]) -> Vec<String> {
+fn bodies_that_exhaust(plugin: &WasmPlugin, bodies: &[(&'static str, String)]) -> Vec<String> {
     let setup = setup(plugin);
     let mut found = Vec::new();
-    for (what, body) in bodies {
+    for (description, body) in bodies {
         for media in ["application/json", "application/x-www-form-urlencoded"] {
             let mut draft = draft(body.clone());
             draft.headers = vec![("Content-Type".into(), media.into())];
             match sample::sign(plugin, &setup, &draft) {
                 // The form has more fields than are allowed, so this rejection is expected.
                 Err(SampleError::Fault(PluginFault::TooCostly { .. })) => {}
-                Err(SampleError::Fault(fault)) => found.push(format!("{what} as {media}: {fault}")),
+                Err(SampleError::Fault(fault)) => {
+                    found.push(format!("{description} as {media}: {fault}"))
+                }
                 Ok(_) | Err(_) => {}
             }
         }
@@ -166,8 +168,8 @@ fn exhausting(plugin: &WasmPlugin, bodies: &[(&'static str, String)]) -> Vec<Str
 fn no_hostile_body_within_the_limit_exhausts_a_plugin() {
     for size in [MIB / 8, MIB] {
         let bodies = hostile(size);
-        let of_plugin = |(name, plugin)| (name, exhausting(plugin, &bodies));
-        let found: Vec<_> = plugins().into_par_iter().map(of_plugin).collect();
+        let check_plugin = |(name, plugin)| (name, bodies_that_exhaust(plugin, &bodies));
+        let found: Vec<_> = plugins().into_par_iter().map(check_plugin).collect();
         let found: Vec<_> = found
             .iter()
             .filter(|(_, found)| !found.is_empty())

@@ -30,7 +30,7 @@ mod tests {
     const TOPIC: &str = "arn:aws:sns:us-east-2:123456789012:orders-eu";
 
     #[test]
-    fn an_arn_or_the_beginning_of_one_fits() {
+    fn an_arn_or_an_arn_prefix_matches() {
         for known in [
             TOPIC,
             "arn:aws:sns:us-east-2:123456789012:*",
@@ -50,7 +50,7 @@ mod tests {
     }
 
     #[test]
-    fn a_beginning_that_does_not_name_the_account_is_known() {
+    fn a_prefix_without_an_account_is_detected() {
         for known in [
             "*",
             "arn:*",

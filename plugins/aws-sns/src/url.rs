@@ -29,7 +29,7 @@ mod tests {
     use super::{is_certificate, is_of_sns};
 
     #[test]
-    fn only_sns_is_sns() {
+    fn only_genuine_sns_urls_are_accepted() {
         for url in [
             "https://sns.us-east-2.amazonaws.com/a.pem",
             "https://sns.cn-north-1.amazonaws.com.cn/a.pem",

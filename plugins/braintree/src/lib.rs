@@ -71,9 +71,9 @@ fn payload() -> Result<String, Rejection> {
 fn verify(public_key: &str, payload: &str) -> Result<(), Rejection> {
     let pairs = delivery::form("bt_signature")?
         .ok_or_else(|| Rejection::missing_signature("bt_signature: absent"))?;
-    let own = [public_key, "|"].concat();
+    let key_prefix = [public_key, "|"].concat();
     let verify = |payload: &str| {
-        let signatures = Elements::new(&pairs, b'&').with_prefix(&own);
+        let signatures = Elements::new(&pairs, b'&').with_prefix(&key_prefix);
         Message::new().literal(payload).verify_mac(
             MacAlgorithm::HmacSha1,
             "secret",
@@ -96,7 +96,7 @@ fn decoded(payload: &str) -> Option<String> {
 
 /// Returns the text between `tag` and the next tag.
 fn element<'a>(xml: &'a str, tag: &str) -> Option<&'a str> {
-    let (_, behind) = xml.split_once(tag)?;
-    let (text, _) = behind.split_once('<')?;
+    let (_, after) = xml.split_once(tag)?;
+    let (text, _) = after.split_once('<')?;
     Some(text).filter(|text| !text.is_empty())
 }

@@ -45,8 +45,8 @@ impl Provider for DocuSign {
 
 fn signatures() -> Result<Vec<Signature>, Rejection> {
     let mut signatures = Vec::new();
-    for place in 1..=MAX_KEYS {
-        let name = ["x-docusign-signature-", &place.to_string()].concat();
+    for index in 1..=MAX_KEYS {
+        let name = ["x-docusign-signature-", &index.to_string()].concat();
         match delivery::header(&name)? {
             Some(text) => signatures.push(Signature::base64(&text)),
             None => break,

@@ -36,10 +36,10 @@ impl Provider for GitLab {
 /// Verifies the signature or the token. Returns the event id and, for a signed delivery, the signing time in
 /// milliseconds since 1970.
 fn verify() -> Result<(Option<String>, Option<u64>), Rejection> {
-    let refused = match Signed::read()? {
+    let rejection = match Signed::read()? {
         Some(signed) => match signed.verify() {
             Ok(signed_at) => return Ok((Some(signed.id), Some(signed_at))),
-            Err(refused) => refused,
+            Err(rejection) => rejection,
         },
         None => Rejection::missing_signature(
             "the request has neither a valid X-Gitlab-Token nor a webhook-signature",
@@ -47,7 +47,7 @@ fn verify() -> Result<(Option<String>, Option<u64>), Rejection> {
     };
     let token = delivery::header("x-gitlab-token")?.filter(|_| counts_plain_token());
     let Some(token) = token else {
-        return Err(refused);
+        return Err(rejection);
     };
     verification::check_token("secret", "X-Gitlab-Token", Some(&token))?;
     let id = delivery::header_label("idempotency-key");

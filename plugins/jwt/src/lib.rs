@@ -28,23 +28,26 @@ impl Provider for Jwt {
         let recognition = options
             .challenge
             .recognize(None, &options.facts, credential)?;
-        let answer = recognition.handshake.clone();
-        if let Some(response) = answer.clone().filter(|_| !options.challenge.is_signed) {
+        let handshake_response = recognition.handshake.clone();
+        if let Some(response) = handshake_response
+            .clone()
+            .filter(|_| !options.challenge.is_signed)
+        {
             return response.respond();
         }
         let claims = options.claims()?;
         check_claims(&claims)?;
         check_body(&claims)?;
         warn_of_strangers();
-        if let Some(response) = answer {
+        if let Some(response) = handshake_response {
             return response.respond();
         }
-        let given = Given {
+        let inputs = Given {
             elements: Elements::single(""),
             claims: Some(&claims),
         };
-        let signed_at = options.timestamp.signed_at(given)?;
-        let event = options.facts.event(given, signed_at);
+        let signed_at = options.timestamp.signed_at(inputs)?;
+        let event = options.facts.event(inputs, signed_at);
         recognition.complete(event).accept()
     }
 }
@@ -133,8 +136,8 @@ impl Options {
         if self.is_detached {
             check_detached(token)?;
             let body = [Segment::Body];
-            let fits = verification::verify_jws(&self.algorithms, &key, token, Some(&body));
-            return Ok(fits.map(|_| Json::Body));
+            let is_valid = verification::verify_jws(&self.algorithms, &key, token, Some(&body));
+            return Ok(is_valid.map(|_| Json::Body));
         }
         let Some(payload) = verification::verify_jws(&self.algorithms, &key, token, None) else {
             return Ok(None);
@@ -155,7 +158,7 @@ fn is_claim(locator: &Locator) -> bool {
 /// Validates options that only apply together with another option. Otherwise a mistake in them would not be noticed
 /// until a valid token arrives.
 fn check_dependent_options() -> Result<(), Rejection> {
-    let is_pointer = |places: String| places.trim_ascii_start().starts_with('/');
+    let is_pointer = |locations: String| locations.trim_ascii_start().starts_with('/');
     if text("audience").is_some() && !text("audience_at").is_none_or(is_pointer) {
         return Err(wrong("audience_at", "must be a JSON pointer, such as /aud"));
     }
@@ -203,21 +206,21 @@ fn no_key(algorithms: &[String]) -> Result<Option<Key>, Rejection> {
 
 /// Returns the token from the location in the option `token`, which may be the whole body.
 fn token() -> Result<Vec<u8>, Rejection> {
-    let place = options::required("token")?;
-    if place == "body" {
+    let location = options::required("token")?;
+    if location == "body" {
         return Ok(delivery::whole_body().trim_ascii().to_vec());
     }
     let locator = options::locator("token")?.ok_or_else(|| wrong("token", "is required"))?;
     let found = locator
         .find(Given::nothing())?
-        .ok_or_else(|| Rejection::missing_signature([&place, ": absent"].concat()))?;
+        .ok_or_else(|| Rejection::missing_signature([&location, ": absent"].concat()))?;
     let prefix = text("prefix").unwrap_or_default();
     match found.get(..prefix.len()).zip(found.get(prefix.len()..)) {
         Some((before, token)) if before.eq_ignore_ascii_case(&prefix) => {
             Ok(token.trim_ascii().as_bytes().to_vec())
         }
         _ => Err(Rejection::missing_signature(
-            [&place, ": does not start with the configured prefix"].concat(),
+            [&location, ": does not start with the configured prefix"].concat(),
         )),
     }
 }
@@ -336,16 +339,16 @@ fn check_email(claims: &Json, known: &str) -> Result<(), Rejection> {
 
 /// Checks that the audience claim equals `wanted` or, if the claim is an array, contains it.
 fn check_audience(claims: &Json, wanted: &str) -> Result<(), Rejection> {
-    let places = text("audience_at").unwrap_or_else(|| "/aud".into());
-    for at in places.split_ascii_whitespace() {
+    let locations = text("audience_at").unwrap_or_else(|| "/aud".into());
+    for at in locations.split_ascii_whitespace() {
         match claims.value(at) {
             Ok(Some(JsonValue::Raw(_))) => {
-                let mut place = 0;
-                while let Some(one) = claims.text(&[at, "/", &place.to_string()].concat())? {
+                let mut index = 0;
+                while let Some(one) = claims.text(&[at, "/", &index.to_string()].concat())? {
                     if one == wanted {
                         return Ok(());
                     }
-                    place += 1;
+                    index += 1;
                 }
             }
             _ => match claims.text(at)? {
@@ -360,7 +363,7 @@ fn check_audience(claims: &Json, wanted: &str) -> Result<(), Rejection> {
         ));
     }
     Err(Rejection::bad_signature(
-        [&places, ": the token has no audience"].concat(),
+        [&locations, ": the token has no audience"].concat(),
     ))
 }
 
@@ -372,12 +375,12 @@ fn check_body(claims: &Json) -> Result<(), Rejection> {
         .text(&pointer)?
         .ok_or_else(|| Rejection::bad_signature([&pointer, ": absent"].concat()))?;
     let digest = verification::digest(DigestAlgorithm::Sha256, &[Segment::Body]);
-    let fits = if is_digest_in_base64()? {
+    let is_valid = if is_digest_in_base64()? {
         encode::from_base64(claim.as_bytes()) == Some(digest)
     } else {
         claim.eq_ignore_ascii_case(&encode::hex(&digest))
     };
-    if fits {
+    if is_valid {
         Ok(())
     } else {
         Err(Rejection::bad_signature(

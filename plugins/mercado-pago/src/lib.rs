@@ -44,12 +44,12 @@ fn verify(data_id: Option<&str>) -> Result<(), Rejection> {
         return Err(Rejection::malformed("x-signature: ts is not a number"));
     }
     let request_id = delivery::header("x-request-id")?;
-    let ends_itself = |value: &str| {
+    let is_unambiguous = |value: &str| {
         value
             .bytes()
             .any(|byte| byte == b';' || byte.is_ascii_control())
     };
-    if data_id.is_some_and(ends_itself) || request_id.as_deref().is_some_and(ends_itself) {
+    if data_id.is_some_and(is_unambiguous) || request_id.as_deref().is_some_and(is_unambiguous) {
         return Err(Rejection::malformed(
             "data.id or x-request-id: contains a semicolon or control character",
         ));

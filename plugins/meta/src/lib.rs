@@ -120,12 +120,12 @@ fn of_message(message: &Json) -> Event {
 }
 
 fn of_status(status: &Json) -> Event {
-    let about = status.label("/id");
-    let what = status.label("/status");
+    let message_id = status.label("/id");
+    let status_name = status.label("/status");
     Event {
-        id: about
-            .zip(what)
-            .map(|(about, what)| id::joined(&[about, what])),
+        id: message_id
+            .zip(status_name)
+            .map(|(message_id, status_name)| id::joined(&[message_id, status_name])),
         ordering_key: status.label("/recipient_id"),
         ..Event::default()
     }

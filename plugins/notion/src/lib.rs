@@ -53,7 +53,7 @@ const MIN_PROOF: usize = 16;
 ///
 /// The secret itself is only logged if the request's `proof` parameter matches `log_new_secret`. Otherwise an attacker
 /// could submit a secret, wait for the operator to copy it from the log, and then forge deliveries.
-fn tell(place: &str, secret: &str) -> Result<(), Rejection> {
+fn tell(location: &str, secret: &str) -> Result<(), Rejection> {
     if verification::verify_token("secret", secret.as_bytes()) {
         return Ok(());
     }
@@ -63,7 +63,7 @@ fn tell(place: &str, secret: &str) -> Result<(), Rejection> {
     let line = if proof.as_ref().is_some_and(is_secret) && delivery::query("proof")? == proof {
         ["the new secret of this source is ", secret].concat()
     } else {
-        let why = match &proof {
+        let reason = match &proof {
             Some(proof) if !is_secret(proof) => {
                 "which is not logged because anyone could have sent it: set log_new_secret to a random text of 16 \
                  characters or more (true is no longer supported), and give the provider the URL with ?proof= \
@@ -74,9 +74,9 @@ fn tell(place: &str, secret: &str) -> Result<(), Rejection> {
             }
         };
         [
-            place,
+            location,
             ": received a secret that the source does not have, ",
-            why,
+            reason,
         ]
         .concat()
     };

@@ -63,8 +63,8 @@ impl Parameters {
     /// Returns the value of the first of `names` that is present in the form or the query.
     fn first(&self, names: &[&str]) -> Option<String> {
         names.iter().find_map(|name| {
-            let of = |pairs: &[Pair]| delivery::label(delivery::parameter(pairs, name));
-            of(&self.form).or_else(|| of(&self.query))
+            let label_in = |pairs: &[Pair]| delivery::label(delivery::parameter(pairs, name));
+            label_in(&self.form).or_else(|| label_in(&self.query))
         })
     }
 }
@@ -103,8 +103,8 @@ fn signed_v3(url: &str, query: &[Pair], form: &[Pair]) -> Vec<u8> {
     if !query.is_empty() || !form.is_empty() {
         signed.push(b'?');
     }
-    for (place, Pair { name, value }) in query.iter().enumerate() {
-        if place > 0 {
+    for (index, Pair { name, value }) in query.iter().enumerate() {
+        if index > 0 {
             signed.push(b'&');
         }
         signed.extend_from_slice(name);
@@ -165,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn query_and_form_are_told_apart() {
+    fn query_and_form_are_distinguished() {
         assert_eq!(signed(&[], &[]), "https://a.example/b");
         assert_eq!(
             signed(&[("a", "1"), ("b", "")], &[]),

@@ -40,7 +40,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_time_behind_a_full_stop_makes_an_id_ambiguous() {
+    fn only_a_timestamp_after_a_dot_makes_an_id_ambiguous() {
         for id in ["msg_1", "msg.1", "msg.a.b", "1760000000", "msg.1760000000x"] {
             assert!(!holds_time(id), "{id}");
         }

@@ -20,12 +20,12 @@ impl Provider for Token {
         let facts = Facts::read(TimeUnit::seconds())?;
         let challenge = Challenge::read()?;
         let recognition = challenge.recognize(None, &facts, credential)?;
-        let answer = recognition.handshake.clone();
-        if let Some(response) = answer.clone().filter(|_| !challenge.is_signed) {
+        let handshake_response = recognition.handshake.clone();
+        if let Some(response) = handshake_response.clone().filter(|_| !challenge.is_signed) {
             return response.respond();
         }
         verify()?;
-        if let Some(response) = answer {
+        if let Some(response) = handshake_response {
             return response.respond();
         }
         let event = facts.event(Given::nothing(), None);
@@ -50,24 +50,24 @@ fn credential(challenge: &str) -> Credential {
 }
 
 fn verify() -> Result<(), Rejection> {
-    let place = options::required("token")?;
+    let location = options::required("token")?;
     let locator = options::locator("token")?.ok_or_else(|| wrong("token", "is required"))?;
     let found = locator.find(Given::nothing())?;
     let prefix = text("prefix").unwrap_or_default();
     let Some(found) = found else {
-        return verification::check_token::<&str>("secret", &place, None);
+        return verification::check_token::<&str>("secret", &location, None);
     };
     let token = behind(&found, &prefix).ok_or_else(|| {
         Rejection::missing_signature(
-            [&place, ": does not start with the configured prefix"].concat(),
+            [&location, ": does not start with the configured prefix"].concat(),
         )
     })?;
     match text("encoding").as_deref() {
-        None | Some("text") => verification::check_token("secret", &place, Some(token)),
+        None | Some("text") => verification::check_token("secret", &location, Some(token)),
         Some("base64") => {
             let decoded = encode::from_base64(token.as_bytes())
-                .ok_or_else(|| Rejection::malformed([&place, ": not base64"].concat()))?;
-            verification::check_token("secret", &place, Some(decoded))
+                .ok_or_else(|| Rejection::malformed([&location, ": not base64"].concat()))?;
+            verification::check_token("secret", &location, Some(decoded))
         }
         Some(_) => Err(wrong("encoding", "is neither text nor base64")),
     }
@@ -88,7 +88,7 @@ mod tests {
     use super::behind;
 
     #[test]
-    fn a_prefix_has_any_case_and_something_behind_it() {
+    fn a_prefix_is_case_insensitive_and_must_be_followed_by_a_value() {
         assert_eq!(behind("bearer  a b", "Bearer "), Some("a b"));
         assert_eq!(behind("a", ""), Some("a"));
         for text in ["Bearer", "Bearer ", "Basic a", "é"] {

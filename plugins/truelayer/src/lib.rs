@@ -25,8 +25,8 @@ impl Provider for TrueLayer {
 
     fn handle() -> Result<Verdict, Rejection> {
         if let Some(name) = options::text("token_parameter") {
-            let place = ["query ", &name].concat();
-            verification::check_token("token", &place, delivery::query(&name)?)?;
+            let location = ["query ", &name].concat();
+            verification::check_token("token", &location, delivery::query(&name)?)?;
         }
         let signature = delivery::signature_header(HEADER)?;
         let (headers, signed_at) = signed_headers(&signature)?;
@@ -104,7 +104,7 @@ fn verify(signature: &str, headers: &str) -> Result<(), Rejection> {
         None => Key::Named("public_key".into()),
     });
     let (algorithms, method) = (["ES512".to_owned()], delivery::method());
-    let fits = paths().iter().any(|path| {
+    let is_valid = paths().iter().any(|path| {
         let head = [&method, " ", path, "\n", headers].concat();
         let message = Message::new().literal(head).body();
         verification::verify_jws(
@@ -115,6 +115,7 @@ fn verify(signature: &str, headers: &str) -> Result<(), Rejection> {
         )
         .is_some()
     });
-    fits.then_some(())
+    is_valid
+        .then_some(())
         .ok_or_else(|| Rejection::bad_signature("no signature matches"))
 }

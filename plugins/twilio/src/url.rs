@@ -80,7 +80,7 @@ mod tests {
     use super::{spellings, with_port_changed};
 
     #[test]
-    fn what_separates_nothing_may_be_escaped_or_not() {
+    fn escaping_is_optional_for_non_delimiters() {
         let spelled = |url: &str| spellings(url).into_iter().step_by(2).collect::<Vec<_>>();
         let called = "https://a.example/%3Ab?c=sip%3A1%40h&d=%26e%3D%25&f='%27%3a";
         let expected = [
@@ -99,7 +99,7 @@ mod tests {
     }
 
     #[test]
-    fn a_port_is_left_out_and_a_missing_one_spelled_out() {
+    fn an_explicit_port_is_removed_and_a_missing_one_is_added() {
         let cases = [
             ("https://a.example/b?c=1:2", "https://a.example:443/b?c=1:2"),
             ("http://a.example", "http://a.example:80"),

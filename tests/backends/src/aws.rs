@@ -5,7 +5,7 @@
 
 use crate::process::{Process, StartError, free_port};
 
-const BY_HAND: &str = "or: pip install ministack, in the virtual environment target/venv";
+const INSTALL_HINT: &str = "or: pip install ministack, in the virtual environment target/venv";
 
 /// Starts ministack with a longer listen backlog. Its default of 100 overflows when several tests connect at once, and
 /// the kernel repeats a dropped connection attempt only after the gateway's connect timeout.
@@ -29,7 +29,7 @@ impl Aws {
         let port = free_port().map_err(system)?;
         let program = crate::in_venv("ministack").ok_or_else(|| StartError::Missing {
             program: "ministack".into(),
-            by_hand: BY_HAND,
+            by_hand: INSTALL_HINT,
         })?;
         let arguments = [
             format!("GATEWAY_PORT={port}"),
@@ -44,8 +44,8 @@ impl Aws {
             "-c".into(),
             LAUNCHER.into(),
         ];
-        let process = Process::start("env", &arguments, BY_HAND)?;
-        process.says("Running on")?;
+        let process = Process::start("env", &arguments, INSTALL_HINT)?;
+        process.wait_for_output("Running on")?;
         Ok(Self { process, port })
     }
 

@@ -10,7 +10,7 @@ pub fn program() -> io::Result<PathBuf> {
 }
 
 /// Runs SQL statements on a database file. Returns one line per row, with `|` between the columns.
-pub fn ask(file: &Path, statements: &str) -> io::Result<String> {
+pub fn query(file: &Path, statements: &str) -> io::Result<String> {
     let mut command = Command::new(program()?);
     command.args(["-init", "/dev/null", "-bail", "-list", "-noheader"]);
     let ran = command.arg(file).args(["-c", statements]).output()?;

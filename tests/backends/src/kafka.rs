@@ -14,7 +14,7 @@ pub const USER: &str = "cn=ann,ops";
 /// The password of [`USER`].
 pub const PASSWORD: &str = "a pässword of the broker";
 
-const BY_HAND: &str = "or: apt-get install kcat python3 openssl";
+const INSTALL_HINT: &str = "or: apt-get install kcat python3 openssl";
 
 /// A running mock cluster.
 #[derive(Debug)]
@@ -36,12 +36,12 @@ impl Kafka {
         if !is_installed("kcat") {
             return Err(StartError::Missing {
                 program: "kcat".into(),
-                by_hand: BY_HAND,
+                by_hand: INSTALL_HINT,
             });
         }
         let mut port = 0;
         let mut control_port = 0;
-        let process = Process::start_with("python3", BY_HAND, |directory| {
+        let process = Process::start_with("python3", INSTALL_HINT, |directory| {
             (port, control_port) = (free_port()?, free_port()?);
             std::fs::write(
                 directory.join("cluster.py"),
@@ -61,7 +61,7 @@ impl Kafka {
             .map(str::to_owned)
             .into())
         })?;
-        process.says("the cluster is ready")?;
+        process.wait_for_output("the cluster is ready")?;
         Ok(Self {
             process,
             port,
@@ -91,7 +91,7 @@ impl Kafka {
         writeln!(socket, "{command}")?;
         socket
             .read_exact(&mut [0])
-            .map_err(|_| io::Error::other(self.process.said().join("\n")))
+            .map_err(|_| io::Error::other(self.process.output_lines().join("\n")))
     }
 
     /// Returns all records in a format of `kcat -f`, after checking their checksums.

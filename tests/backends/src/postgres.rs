@@ -13,7 +13,7 @@ use tokio_postgres::{Client, Error, NoTls, SimpleQueryMessage};
 
 use crate::process::{Process, StartError, free_port};
 
-const BY_HAND: &str = "by hand: apt-get install postgresql pgbouncer";
+const INSTALL_HINT: &str = "by hand: apt-get install postgresql pgbouncer";
 
 /// The number of start attempts. Another process may take the chosen port before the server binds it.
 const ATTEMPTS: usize = 5;
@@ -37,15 +37,15 @@ pub fn program(name: &str) -> Result<PathBuf, StartError> {
         .rev()
         .map(|major| format!("/usr/lib/postgresql/{major}/bin").into());
     let path = std::env::var_os("PATH").unwrap_or_default();
-    let places = debian
+    let directories = debian
         .chain(std::env::split_paths(&path))
         .chain(["/usr/sbin".into()]);
-    let found = places
-        .map(|place| place.join(name))
+    let found = directories
+        .map(|directory| directory.join(name))
         .find(|file| file.is_file());
     found.ok_or_else(|| StartError::Missing {
         program: name.to_owned(),
-        by_hand: BY_HAND,
+        by_hand: INSTALL_HINT,
     })
 }
 
@@ -54,7 +54,7 @@ fn serve(script: &str, files: &[(&str, &str)], ready: &str) -> Result<Postgres, 
     let mut attempt = 1;
     loop {
         let mut port = 0;
-        let process = Process::start_with("env", BY_HAND, |directory| {
+        let process = Process::start_with("env", INSTALL_HINT, |directory| {
             port = free_port()?;
             std::fs::set_permissions(directory, Permissions::from_mode(0o777))?;
             for (name, text) in files {
@@ -73,11 +73,13 @@ fn serve(script: &str, files: &[(&str, &str)], ready: &str) -> Result<Postgres, 
             let all = ["LC_ALL=C", &port].into_iter().chain(words).chain([script]);
             Ok(all.map(str::to_owned).collect())
         })?;
-        match process.says(ready) {
-            Err(StartError::Late { said, .. }) if attempt < ATTEMPTS && said.contains("in use") => {
+        match process.wait_for_output(ready) {
+            Err(StartError::Late { said: output, .. })
+                if attempt < ATTEMPTS && output.contains("in use") =>
+            {
                 attempt += 1;
             }
-            came => return came.map(|()| Postgres { process, port }),
+            result => return result.map(|()| Postgres { process, port }),
         }
     }
 }
@@ -172,7 +174,7 @@ impl Postgres {
 
     /// Returns the lines that the server has logged since the previous call.
     pub fn log(&self) -> Vec<String> {
-        self.process.said()
+        self.process.output_lines()
     }
 
     /// Stops all server processes immediately, without a checkpoint or an orderly disconnect.
@@ -206,7 +208,7 @@ impl Drop for Postgres {
     fn drop(&mut self) {
         // Send SIGQUIT first. After only a SIGKILL, the server's shared memory would remain until the next reboot.
         let _ = self.crash();
-        self.process.ends();
+        self.process.wait_for_exit();
     }
 }
 
@@ -227,10 +229,10 @@ impl Sql {
     /// # Panics
     ///
     /// Panics if a statement fails.
-    pub async fn ask(&self, statements: &str) -> String {
-        let answers = self.client.simple_query(statements).await;
-        let answers = answers.unwrap_or_else(|error| panic!("{statements}: {error:?}"));
-        let rows = answers.iter().filter_map(|answer| match answer {
+    pub async fn query(&self, statements: &str) -> String {
+        let responses = self.client.simple_query(statements).await;
+        let responses = responses.unwrap_or_else(|error| panic!("{statements}: {error:?}"));
+        let rows = responses.iter().filter_map(|message| match message {
             SimpleQueryMessage::Row(row) => {
                 let columns = (0..row.len()).map(|column| row.get(column).unwrap_or_default());
                 Some(columns.collect::<Vec<_>>().join("|"))

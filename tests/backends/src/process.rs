@@ -22,7 +22,7 @@ const START: Duration = Duration::from_mins(1);
 
 /// The supervising shell script. It runs `$@`, prints the server's process id before any server output, and kills the
 /// server when the test process exits. It ignores terminal interrupts, which would otherwise leave the server running.
-const KEEPER: &str = r#"directory=$1; shift
+const SUPERVISOR_SCRIPT: &str = r#"directory=$1; shift
 trap '' INT TERM HUP
 sh -c 'echo $$; exec "$@" 2>&1' server "$@" &
 exec >/dev/null 2>&1
@@ -61,7 +61,7 @@ pub enum StartError {
     },
     /// The server rejected a setup command.
     #[error("{program} refused: {answer}")]
-    Refused {
+    Rejected {
         /// The name of the program.
         program: String,
         /// The server's reply.
@@ -72,7 +72,7 @@ pub enum StartError {
 /// A server process. It is killed when this value is dropped or when the test process exits for any reason.
 #[derive(Debug)]
 pub struct Process {
-    keeper: Child,
+    supervisor: Child,
     pid: Pid,
     program: String,
     directory: PathBuf,
@@ -108,7 +108,7 @@ impl Process {
         };
         let directory = new_directory().map_err(system)?;
         let arguments = arguments(&directory).map_err(system)?;
-        let mut keeper = keeper(program, &arguments, &directory).map_err(system)?;
+        let mut keeper = spawn_supervisor(program, &arguments, &directory).map_err(system)?;
         let stdout = keeper
             .stdout
             .take()
@@ -116,7 +116,7 @@ impl Process {
         let mut stdout = BufReader::new(stdout);
         let pid = read_pid(&mut stdout).map_err(system)?;
         Ok(Self {
-            keeper,
+            supervisor: keeper,
             pid,
             program: program.to_owned(),
             directory,
@@ -125,20 +125,20 @@ impl Process {
     }
 
     /// Waits until the server's output contains `awaited`.
-    pub fn says(&self, awaited: &str) -> Result<(), StartError> {
+    pub fn wait_for_output(&self, awaited: &str) -> Result<(), StartError> {
         let until = Instant::now() + START;
-        let mut said = String::new();
+        let mut output = String::new();
         let lines = self.lines.lock().unwrap_or_else(PoisonError::into_inner);
         loop {
             let left = until.saturating_duration_since(Instant::now());
             match lines.recv_timeout(left) {
                 Ok(line) if line.contains(awaited) => return Ok(()),
-                Ok(line) => said = said + &line + "\n",
+                Ok(line) => output = output + &line + "\n",
                 Err(_) => {
                     return Err(StartError::Late {
                         program: self.program.clone(),
                         awaited: awaited.to_owned(),
-                        said,
+                        said: output,
                     });
                 }
             }
@@ -146,13 +146,13 @@ impl Process {
     }
 
     /// Returns the output lines that have not been read yet.
-    pub fn said(&self) -> Vec<String> {
+    pub fn output_lines(&self) -> Vec<String> {
         let lines = self.lines.lock().unwrap_or_else(PoisonError::into_inner);
         lines.try_iter().collect()
     }
 
     /// Waits until the server has exited or has printed nothing for five seconds.
-    pub fn ends(&self) {
+    pub fn wait_for_exit(&self) {
         let lines = self.lines.lock().unwrap_or_else(PoisonError::into_inner);
         while lines.recv_timeout(Duration::from_secs(5)).is_ok() {}
     }
@@ -170,8 +170,8 @@ impl Process {
 
 impl Drop for Process {
     fn drop(&mut self) {
-        drop(self.keeper.stdin.take());
-        let _ = self.keeper.wait();
+        drop(self.supervisor.stdin.take());
+        let _ = self.supervisor.wait();
     }
 }
 
@@ -213,9 +213,9 @@ fn new_directory() -> io::Result<PathBuf> {
     Ok(directory)
 }
 
-fn keeper(program: &str, arguments: &[String], directory: &Path) -> io::Result<Child> {
+fn spawn_supervisor(program: &str, arguments: &[String], directory: &Path) -> io::Result<Child> {
     Command::new("sh")
-        .args(["-c", KEEPER, "keeper"])
+        .args(["-c", SUPERVISOR_SCRIPT, "keeper"])
         .arg(directory)
         .arg(program)
         .args(arguments)

@@ -207,7 +207,7 @@ struct Connection<'a> {
 /// Whether to keep a connection open after a request.
 #[derive(PartialEq, Eq)]
 enum Go {
-    On,
+    Continue,
     Close,
 }
 
@@ -253,9 +253,9 @@ impl<'a> Connection<'a> {
                 while self.client.read(&mut ignored).await? > 0 {}
                 return Ok(Go::Close);
             }
-            Fault::Answer(bytes) => {
+            Fault::Respond(bytes) => {
                 self.client.write_all(&bytes).await?;
-                return Ok(Go::On);
+                return Ok(Go::Continue);
             }
         }
         let Some(reply) = self.exchange(request).await? else {
@@ -264,15 +264,15 @@ impl<'a> Connection<'a> {
         // Count before writing, because a test may read the counter as soon as the client has the response.
         self.shared.state().replies += 1;
         self.client.write_all(&reply).await?;
-        Ok(Go::On)
+        Ok(Go::Continue)
     }
 
     /// Forwards a request and returns the server's complete response, or `None` if the server closed the connection.
     async fn exchange(&mut self, request: &[u8]) -> io::Result<Option<Vec<u8>>> {
         self.server.write_all(request).await?;
         let protocol = self.shared.protocol;
-        read(&mut self.server, &mut self.from_server, |bytes, ended| {
-            protocol.reply(request, bytes, ended)
+        read(&mut self.server, &mut self.from_server, |bytes, is_eof| {
+            protocol.reply(request, bytes, is_eof)
         })
         .await
     }
@@ -285,15 +285,15 @@ async fn read(
     buffer: &mut Vec<u8>,
     whole: impl Fn(&[u8], bool) -> Option<usize>,
 ) -> io::Result<Option<Vec<u8>>> {
-    let mut ended = false;
+    let mut is_eof = false;
     loop {
-        if let Some(length) = whole(buffer, ended) {
+        if let Some(length) = whole(buffer, is_eof) {
             let rest = buffer.split_off(length);
             return Ok(Some(std::mem::replace(buffer, rest)));
         }
-        if ended {
+        if is_eof {
             return Ok(None);
         }
-        ended = stream.read_buf(buffer).await? == 0;
+        is_eof = stream.read_buf(buffer).await? == 0;
     }
 }

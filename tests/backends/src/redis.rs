@@ -7,10 +7,10 @@ use rustix::process::Signal;
 
 use crate::process::{Process, StartError, free_port};
 
-const BY_HAND: &str = "by hand: apt-get install redis-server";
+const INSTALL_HINT: &str = "by hand: apt-get install redis-server";
 
 /// A placeholder option value that is replaced with a free port, as in `["--tls-port", FREE]`.
-pub const FREE: &str = "free";
+pub const FREE_PORT: &str = "free";
 
 /// The number of start attempts. Another process may take the chosen port before the server binds it.
 const ATTEMPTS: usize = 5;
@@ -28,18 +28,20 @@ pub struct Redis {
 
 impl Redis {
     /// Starts a server with `options` in addition to the defaults, which disable snapshots and the append-only file and
-    /// listen on localhost only. Each [`FREE`] in `options` is replaced with another free port.
+    /// listen on localhost only. Each [`FREE_PORT`] in `options` is replaced with another free port.
     pub fn start(options: &[&str]) -> Result<Self, StartError> {
         let mut last = None;
         for _ in 0..ATTEMPTS {
             match Self::attempt(options) {
-                Err(StartError::Late { said, .. }) if said.contains("Address already in use") => {
-                    last = Some(said);
+                Err(StartError::Late { said: output, .. })
+                    if output.contains("Address already in use") =>
+                {
+                    last = Some(output);
                 }
                 other => return other,
             }
         }
-        Err(refused(last.unwrap_or_default()))
+        Err(rejection_error(last.unwrap_or_default()))
     }
 
     fn attempt(options: &[&str]) -> Result<Self, StartError> {
@@ -51,16 +53,16 @@ impl Redis {
         let mut others = Vec::new();
         let mut arguments = defaults(port);
         for option in options {
-            if *option == FREE {
+            if *option == FREE_PORT {
                 others.push(free_port().map_err(system)?);
             }
             arguments.push(match (*option, others.last()) {
-                (FREE, Some(port)) => port.to_string(),
+                (FREE_PORT, Some(port)) => port.to_string(),
                 (option, _) => option.to_owned(),
             });
         }
-        let process = Process::start("redis-server", &arguments, BY_HAND)?;
-        process.says("Ready to accept connections")?;
+        let process = Process::start("redis-server", &arguments, INSTALL_HINT)?;
+        process.wait_for_output("Ready to accept connections")?;
         Ok(Self {
             process,
             port,
@@ -68,8 +70,8 @@ impl Redis {
         })
     }
 
-    /// Returns the ports that replaced the [`FREE`] placeholders, in order.
-    pub fn others(&self) -> &[u16] {
+    /// Returns the ports that replaced the [`FREE_PORT`] placeholders, in order.
+    pub fn extra_ports(&self) -> &[u16] {
         &self.others
     }
 
@@ -85,24 +87,24 @@ impl Redis {
 
     /// Runs a command on a new connection. The reply is formatted as `redis-cli` would show it: one value per line
     /// without RESP type markers, and errors with a leading `-`.
-    pub fn ask(&self, command: &[&str]) -> io::Result<String> {
+    pub fn query(&self, command: &[&str]) -> io::Result<String> {
         let mut stream = TcpStream::connect(self.address())?;
         stream.write_all(&encode(command))?;
-        read_answer(&mut BufReader::new(stream))
+        read_response(&mut BufReader::new(stream))
     }
 
     /// Runs a command that must succeed. An error reply is returned as `Err`.
-    pub fn tell(&self, command: &[&str]) -> Result<String, StartError> {
-        match self.ask(command) {
-            Ok(answer) if !answer.starts_with('-') => Ok(answer),
-            Ok(answer) => Err(refused(answer)),
-            Err(error) => Err(refused(error.to_string())),
+    pub fn execute(&self, command: &[&str]) -> Result<String, StartError> {
+        match self.query(command) {
+            Ok(reply) if !reply.starts_with('-') => Ok(reply),
+            Ok(reply) => Err(rejection_error(reply)),
+            Err(error) => Err(rejection_error(error.to_string())),
         }
     }
 
     /// Waits until the server's log contains `awaited`.
-    pub fn says(&self, awaited: &str) -> Result<(), StartError> {
-        self.process.says(awaited)
+    pub fn wait_for_output(&self, awaited: &str) -> Result<(), StartError> {
+        self.process.wait_for_output(awaited)
     }
 
     /// Sends a signal to the server process.
@@ -124,20 +126,20 @@ impl RedisCluster {
         let nodes = SLOTS.iter().map(|_| Self::node());
         let nodes = nodes.collect::<Result<Vec<_>, _>>()?;
         for (node, (first, last)) in nodes.iter().zip(SLOTS) {
-            node.tell(&["CLUSTER", "ADDSLOTSRANGE", first, last])?;
+            node.execute(&["CLUSTER", "ADDSLOTSRANGE", first, last])?;
         }
         for node in &nodes[1..] {
             let [port, bus] = [node.port, node.others[0]].map(|port| port.to_string());
-            nodes[0].tell(&["CLUSTER", "MEET", "127.0.0.1", &port, &bus])?;
+            nodes[0].execute(&["CLUSTER", "MEET", "127.0.0.1", &port, &bus])?;
         }
         for node in &nodes {
-            node.says("Cluster state changed: ok")?;
+            node.wait_for_output("Cluster state changed: ok")?;
         }
         Ok(Self { nodes })
     }
 
     fn node() -> Result<Redis, StartError> {
-        Redis::start(&["--cluster-enabled", "yes", "--cluster-port", FREE])
+        Redis::start(&["--cluster-enabled", "yes", "--cluster-port", FREE_PORT])
     }
 
     /// Returns the URL of one node, from which a client can discover the others.
@@ -163,12 +165,12 @@ impl Sentinel {
              sentinel failover-timeout main 5000\n",
             primary.port
         );
-        let process = Process::start_with("redis-server", BY_HAND, |directory| {
+        let process = Process::start_with("redis-server", INSTALL_HINT, |directory| {
             let path = directory.join("sentinel.conf");
             std::fs::write(&path, &config)?;
             Ok(vec![path.display().to_string(), "--sentinel".to_owned()])
         })?;
-        process.says("+monitor master main")?;
+        process.wait_for_output("+monitor master main")?;
         Ok(Self(Redis {
             process,
             port,
@@ -197,10 +199,10 @@ fn defaults(port: u16) -> Vec<String> {
     defaults.map(str::to_owned).to_vec()
 }
 
-fn refused(answer: String) -> StartError {
-    StartError::Refused {
+fn rejection_error(reply: String) -> StartError {
+    StartError::Rejected {
         program: "redis-server".into(),
-        answer,
+        answer: reply,
     }
 }
 
@@ -212,7 +214,7 @@ fn encode(command: &[&str]) -> Vec<u8> {
     bytes
 }
 
-fn read_answer(from: &mut BufReader<TcpStream>) -> io::Result<String> {
+fn read_response(from: &mut BufReader<TcpStream>) -> io::Result<String> {
     let mut line = String::new();
     from.read_line(&mut line)?;
     let (mark, rest) = line.trim_end().split_at_checked(1).unwrap_or_default();
@@ -227,7 +229,7 @@ fn read_answer(from: &mut BufReader<TcpStream>) -> io::Result<String> {
             Ok(String::from_utf8_lossy(&text).into_owned())
         }
         "*" => {
-            let parts = (0..count).map(|_| read_answer(from));
+            let parts = (0..count).map(|_| read_response(from));
             Ok(parts.collect::<io::Result<Vec<_>>>()?.join("\n"))
         }
         "$" => Ok(String::new()),

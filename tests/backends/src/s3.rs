@@ -6,7 +6,7 @@ use std::process::Command;
 
 use crate::process::{Process, StartError, free_port};
 
-const BY_HAND: &str = "by hand: put the `weed` program of SeaweedFS on the PATH";
+const INSTALL_HINT: &str = "by hand: put the `weed` program of SeaweedFS on the PATH";
 
 /// `-master.peers=none` skips the leader election.
 const ARGUMENTS: &str = "-logtostderr server -dir=. -ip=127.0.0.1 -ip.bind=127.0.0.1 -master.telemetry=false \
@@ -38,7 +38,7 @@ impl S3Server {
     pub fn start() -> Result<Self, StartError> {
         let mut port = 0;
         let mut sockets = Vec::new();
-        let process = Process::start_with(&program(), BY_HAND, |directory| {
+        let process = Process::start_with(&program(), INSTALL_HINT, |directory| {
             write_identity(directory)?;
             let mut arguments: Vec<_> = ARGUMENTS.split(' ').map(str::to_owned).collect();
             // The S3 service is last, so that `port` ends up as its port.
@@ -51,7 +51,7 @@ impl S3Server {
             }
             Ok(arguments)
         })?;
-        process.says("Start Seaweed S3 API Server")?;
+        process.wait_for_output("Start Seaweed S3 API Server")?;
         let server = Self {
             _process: process,
             port,
@@ -86,7 +86,7 @@ impl S3Server {
         if output.status.success() {
             Ok(())
         } else {
-            Err(StartError::Refused {
+            Err(StartError::Rejected {
                 program: "weed".into(),
                 answer: String::from_utf8_lossy(&output.stderr).into_owned(),
             })

@@ -7,14 +7,14 @@ use std::process::{Command, Stdio};
 use hookgate_backends::process::free_port;
 
 #[test]
-fn no_port_is_handed_out_twice_or_given_away_by_the_system() {
+fn no_port_is_allocated_twice_or_from_the_ephemeral_range() {
     const COUNT: usize = 500;
-    let handed: BTreeSet<_> = (0..COUNT).map(|_| free_port().unwrap()).collect();
-    assert_eq!(handed.len(), COUNT);
+    let allocated: BTreeSet<_> = (0..COUNT).map(|_| free_port().unwrap()).collect();
+    assert_eq!(allocated.len(), COUNT);
     for _ in 0..COUNT {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let port = listener.local_addr().unwrap().port();
-        assert!(!handed.contains(&port), "{port}");
+        assert!(!allocated.contains(&port), "{port}");
     }
 }
 
@@ -27,12 +27,12 @@ fn scripts_and_tests_that_run_side_by_side_get_different_ports() {
         script.arg(COUNT.to_string()).stdout(Stdio::piped());
         script.spawn().unwrap()
     });
-    let mut handed = BTreeSet::new();
+    let mut allocated = BTreeSet::new();
     for script in scripts {
-        handed.extend((0..COUNT).map(|_| free_port().unwrap()));
+        allocated.extend((0..COUNT).map(|_| free_port().unwrap()));
         let printed = String::from_utf8(script.wait_with_output().unwrap().stdout).unwrap();
         let ports = printed.split_whitespace();
-        handed.extend(ports.map(|port| port.parse::<u16>().unwrap()));
+        allocated.extend(ports.map(|port| port.parse::<u16>().unwrap()));
     }
-    assert_eq!(handed.len(), 6 * COUNT);
+    assert_eq!(allocated.len(), 6 * COUNT);
 }

@@ -15,20 +15,20 @@ use tokio::time::timeout;
 
 const PING: &[u8] = b"*1\r\n$4\r\nPING\r\n";
 const POST: &[u8] = b"POST / HTTP/1.1\r\nx-amz-target: Q.Send\r\ncontent-length: 2\r\n\r\nhi";
-const SOON: Duration = Duration::from_millis(100);
+const SHORT_WAIT: Duration = Duration::from_millis(100);
 
 /// A server that counts requests and always sends the same response.
 struct Counter {
     address: SocketAddr,
-    asked: Arc<AtomicU64>,
+    requests: Arc<AtomicU64>,
 }
 
 impl Counter {
-    async fn start(request: &'static [u8], answer: &'static [u8]) -> Self {
+    async fn start(request: &'static [u8], response: &'static [u8]) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
-        let asked = Arc::<AtomicU64>::default();
-        let count = Arc::clone(&asked);
+        let requests = Arc::<AtomicU64>::default();
+        let count = Arc::clone(&requests);
         tokio::spawn(async move {
             while let Ok((mut client, _)) = listener.accept().await {
                 let count = Arc::clone(&count);
@@ -36,16 +36,16 @@ impl Counter {
                     let mut read = vec![0; request.len()];
                     while client.read_exact(&mut read).await.is_ok() {
                         count.fetch_add(1, Ordering::SeqCst);
-                        client.write_all(answer).await.unwrap();
+                        client.write_all(response).await.unwrap();
                     }
                 });
             }
         });
-        Self { address, asked }
+        Self { address, requests }
     }
 
-    fn asked(&self) -> u64 {
-        self.asked.load(Ordering::SeqCst)
+    fn requests(&self) -> u64 {
+        self.requests.load(Ordering::SeqCst)
     }
 }
 
@@ -53,21 +53,21 @@ impl Counter {
 struct Speech {
     protocol: Protocol,
     request: &'static [u8],
-    answer: &'static [u8],
+    response: &'static [u8],
     operation: &'static str,
 }
 
-const SPEECHES: [Speech; 2] = [
+const DIALOGUES: [Speech; 2] = [
     Speech {
         protocol: Protocol::Redis,
         request: PING,
-        answer: b"+PONG\r\n",
+        response: b"+PONG\r\n",
         operation: "PING",
     },
     Speech {
         protocol: Protocol::Http,
         request: POST,
-        answer: b"HTTP/1.1 200 OK\r\ncontent-length: 2\r\n\r\nok",
+        response: b"HTTP/1.1 200 OK\r\ncontent-length: 2\r\n\r\nok",
         operation: "Send",
     },
 ];
@@ -76,150 +76,154 @@ struct Bench {
     server: Counter,
     proxy: FaultProxy,
     client: TcpStream,
-    speech: &'static Speech,
+    dialogue: &'static Speech,
 }
 
 impl Bench {
-    async fn new(speech: &'static Speech, plan: Plan) -> Self {
-        let server = Counter::start(speech.request, speech.answer).await;
-        let proxy = FaultProxy::start(server.address, speech.protocol, plan);
+    async fn new(dialogue: &'static Speech, plan: Plan) -> Self {
+        let server = Counter::start(dialogue.request, dialogue.response).await;
+        let proxy = FaultProxy::start(server.address, dialogue.protocol, plan);
         let proxy = proxy.await.unwrap();
         let client = TcpStream::connect(proxy.address()).await.unwrap();
         Self {
             server,
             proxy,
             client,
-            speech,
+            dialogue,
         }
     }
 
-    async fn ask(&mut self) -> io::Result<Vec<u8>> {
-        self.client.write_all(self.speech.request).await?;
-        self.read(self.speech.answer.len()).await
+    async fn round_trip(&mut self) -> io::Result<Vec<u8>> {
+        self.client.write_all(self.dialogue.request).await?;
+        self.read(self.dialogue.response.len()).await
     }
 
     async fn read(&mut self, length: usize) -> io::Result<Vec<u8>> {
-        let mut answer = vec![0; length];
-        self.client.read_exact(&mut answer).await?;
-        Ok(answer)
+        let mut response = vec![0; length];
+        self.client.read_exact(&mut response).await?;
+        Ok(response)
     }
 }
 
 #[tokio::test]
-async fn what_is_not_broken_goes_through_and_is_counted() {
-    for speech in &SPEECHES {
-        let mut bench = Bench::new(speech, Plan::healthy()).await;
+async fn requests_without_a_fault_are_forwarded_and_counted() {
+    for dialogue in &DIALOGUES {
+        let mut bench = Bench::new(dialogue, Plan::healthy()).await;
         for _ in 0..3 {
-            assert_eq!(bench.ask().await.unwrap(), speech.answer);
+            assert_eq!(bench.round_trip().await.unwrap(), dialogue.response);
         }
-        assert_eq!((bench.server.asked(), bench.proxy.requests()), (3, 3));
+        assert_eq!((bench.server.requests(), bench.proxy.requests()), (3, 3));
         assert_eq!((bench.proxy.replies(), bench.proxy.fired().len()), (3, 0));
     }
 }
 
 #[tokio::test]
-async fn requests_that_come_at_once_are_answered_in_order() {
+async fn pipelined_requests_get_responses_in_order() {
     let mut bench = Bench::new(
-        &SPEECHES[0],
+        &DIALOGUES[0],
         Plan::script([Fault::None, Fault::redis("NO")]),
     )
     .await;
     bench.client.write_all(&PING.repeat(3)).await.unwrap();
-    let answers = bench
+    let responses = bench
         .read(b"+PONG\r\n-NO\r\n+PONG\r\n".len())
         .await
         .unwrap();
-    assert_eq!(answers, b"+PONG\r\n-NO\r\n+PONG\r\n");
+    assert_eq!(responses, b"+PONG\r\n-NO\r\n+PONG\r\n");
 }
 
 #[tokio::test]
 async fn a_refused_connection_is_closed_before_anything_is_read() {
-    for speech in &SPEECHES {
-        let mut bench = Bench::new(speech, Plan::always(Fault::Refuse)).await;
-        assert!(bench.ask().await.is_err());
-        assert_eq!((bench.server.asked(), bench.proxy.requests()), (0, 0));
+    for dialogue in &DIALOGUES {
+        let mut bench = Bench::new(dialogue, Plan::always(Fault::Refuse)).await;
+        assert!(bench.round_trip().await.is_err());
+        assert_eq!((bench.server.requests(), bench.proxy.requests()), (0, 0));
         assert_eq!(bench.proxy.fired()[0].fault, Fault::Refuse);
     }
 }
 
 #[tokio::test]
-async fn what_is_cut_before_never_reaches_the_server() {
-    for speech in &SPEECHES {
-        let mut bench = Bench::new(speech, Plan::script([Fault::CutBefore])).await;
-        assert!(bench.ask().await.is_err());
-        assert_eq!((bench.server.asked(), bench.proxy.requests()), (0, 1));
+async fn a_request_cut_before_forwarding_never_reaches_the_server() {
+    for dialogue in &DIALOGUES {
+        let mut bench = Bench::new(dialogue, Plan::script([Fault::CutBefore])).await;
+        assert!(bench.round_trip().await.is_err());
+        assert_eq!((bench.server.requests(), bench.proxy.requests()), (0, 1));
     }
 }
 
 #[tokio::test]
-async fn what_is_cut_after_was_done_by_the_server() {
-    for speech in &SPEECHES {
-        let mut bench = Bench::new(speech, Plan::script([Fault::CutAfter])).await;
-        assert!(bench.ask().await.is_err());
-        assert_eq!((bench.server.asked(), bench.proxy.replies()), (1, 0));
+async fn a_request_cut_after_forwarding_is_executed_by_the_server() {
+    for dialogue in &DIALOGUES {
+        let mut bench = Bench::new(dialogue, Plan::script([Fault::CutAfter])).await;
+        assert!(bench.round_trip().await.is_err());
+        assert_eq!((bench.server.requests(), bench.proxy.replies()), (1, 0));
         let fired = bench.proxy.fired();
         assert_eq!(
             (fired[0].number, fired[0].operation.as_str()),
-            (0, speech.operation)
+            (0, dialogue.operation)
         );
     }
 }
 
 #[tokio::test]
-async fn a_black_hole_keeps_the_connection_and_says_nothing() {
-    for speech in &SPEECHES {
-        let mut bench = Bench::new(speech, Plan::script([Fault::Blackhole])).await;
+async fn a_black_hole_keeps_the_connection_and_never_responds() {
+    for dialogue in &DIALOGUES {
+        let mut bench = Bench::new(dialogue, Plan::script([Fault::Blackhole])).await;
         assert!(
-            timeout(SOON, bench.ask()).await.is_err(),
+            timeout(SHORT_WAIT, bench.round_trip()).await.is_err(),
             "neither answered nor closed"
         );
-        assert_eq!(bench.server.asked(), 0);
+        assert_eq!(bench.server.requests(), 0);
     }
 }
 
 #[tokio::test]
 async fn a_delayed_request_goes_through_later() {
-    for speech in &SPEECHES {
-        let mut bench = Bench::new(speech, Plan::script([Fault::Delay(SOON)])).await;
-        let asked = Instant::now();
-        assert_eq!(bench.ask().await.unwrap(), speech.answer);
-        assert!(asked.elapsed() >= SOON);
+    for dialogue in &DIALOGUES {
+        let mut bench = Bench::new(dialogue, Plan::script([Fault::Delay(SHORT_WAIT)])).await;
+        let started = Instant::now();
+        assert_eq!(bench.round_trip().await.unwrap(), dialogue.response);
+        assert!(started.elapsed() >= SHORT_WAIT);
     }
 }
 
 #[tokio::test]
-async fn an_answer_in_place_of_the_servers_keeps_the_connection() {
+async fn an_injected_response_keeps_the_connection_open() {
     let throttled = Fault::aws(400, "ThrottlingException");
-    for (speech, fault) in SPEECHES
+    for (dialogue, fault) in DIALOGUES
         .iter()
         .zip([Fault::redis("LOADING wait"), throttled])
     {
-        let Fault::Answer(injected) = fault.clone() else {
+        let Fault::Respond(injected) = fault.clone() else {
             panic!("no answer")
         };
-        let mut bench = Bench::new(speech, Plan::script([fault])).await;
-        bench.client.write_all(speech.request).await.unwrap();
+        let mut bench = Bench::new(dialogue, Plan::script([fault])).await;
+        bench.client.write_all(dialogue.request).await.unwrap();
         assert_eq!(bench.read(injected.len()).await.unwrap(), injected);
-        assert_eq!(bench.server.asked(), 0);
-        assert_eq!(bench.ask().await.unwrap(), speech.answer);
+        assert_eq!(bench.server.requests(), 0);
+        assert_eq!(bench.round_trip().await.unwrap(), dialogue.response);
     }
 }
 
 #[tokio::test]
-async fn a_plan_is_changed_while_it_runs_and_is_about_some_operations_only() {
-    for speech in &SPEECHES {
-        let mut bench = Bench::new(speech, Plan::always(Fault::CutBefore).on("other")).await;
-        assert_eq!(bench.ask().await.unwrap(), speech.answer);
+async fn a_plan_can_be_changed_at_runtime_and_limited_to_some_operations() {
+    for dialogue in &DIALOGUES {
+        let mut bench = Bench::new(
+            dialogue,
+            Plan::always(Fault::CutBefore).for_operation("other"),
+        )
+        .await;
+        assert_eq!(bench.round_trip().await.unwrap(), dialogue.response);
         bench
             .proxy
-            .set(Plan::always(Fault::CutBefore).on(speech.operation));
-        assert!(bench.ask().await.is_err());
+            .set(Plan::always(Fault::CutBefore).for_operation(dialogue.operation));
+        assert!(bench.round_trip().await.is_err());
     }
 }
 
 #[tokio::test]
 async fn everything_ends_when_the_proxy_is_dropped() {
-    let bench = Bench::new(&SPEECHES[0], Plan::healthy()).await;
+    let bench = Bench::new(&DIALOGUES[0], Plan::healthy()).await;
     let address = bench.proxy.address();
     let mut client = bench.client;
     drop(bench.proxy);

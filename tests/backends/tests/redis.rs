@@ -8,11 +8,13 @@ use hookgate_backends::process::Process;
 use hookgate_backends::redis::{Redis, RedisCluster};
 
 #[test]
-fn a_server_answers_until_it_is_dropped() {
+fn a_server_responds_until_it_is_dropped() {
     let redis = Redis::start(&["--maxmemory-policy", "allkeys-lru"]).unwrap();
-    assert_eq!(redis.tell(&["SET", "a", "b"]).unwrap(), "OK");
-    assert_eq!(redis.tell(&["GET", "a"]).unwrap(), "b");
-    let policy = redis.tell(&["CONFIG", "GET", "maxmemory-policy"]).unwrap();
+    assert_eq!(redis.execute(&["SET", "a", "b"]).unwrap(), "OK");
+    assert_eq!(redis.execute(&["GET", "a"]).unwrap(), "b");
+    let policy = redis
+        .execute(&["CONFIG", "GET", "maxmemory-policy"])
+        .unwrap();
     assert!(policy.ends_with("allkeys-lru"), "{policy}");
     let address = redis.address();
     drop(redis);
@@ -20,13 +22,13 @@ fn a_server_answers_until_it_is_dropped() {
 }
 
 #[test]
-fn a_server_that_cannot_start_says_why() {
+fn a_server_that_cannot_start_reports_the_reason() {
     let error = Redis::start(&["--no-such-option", "1"]).unwrap_err();
     assert!(error.to_string().contains("no-such-option"), "{error}");
 }
 
 #[test]
-fn a_missing_program_says_how_to_install_it() {
+fn a_missing_program_reports_how_to_install_it() {
     let error = Process::start("no-such-server", &[], "by hand: apt-get install it").unwrap_err();
     assert_eq!(
         error.to_string(),
@@ -35,7 +37,7 @@ fn a_missing_program_says_how_to_install_it() {
 }
 
 #[test]
-fn a_process_takes_its_directory_with_it() {
+fn dropping_a_process_removes_its_directory() {
     let process = Process::start("sleep", &["60".to_owned()], "").unwrap();
     let directory: PathBuf = process.directory().to_owned();
     assert!(directory.is_dir());
@@ -47,7 +49,7 @@ fn a_process_takes_its_directory_with_it() {
 fn a_cluster_serves_all_slots() {
     let cluster = RedisCluster::start().unwrap();
     for node in &cluster.nodes {
-        let info = node.tell(&["CLUSTER", "INFO"]).unwrap();
+        let info = node.execute(&["CLUSTER", "INFO"]).unwrap();
         assert!(info.contains("cluster_slots_ok:16384"), "{info}");
         assert!(info.contains("cluster_known_nodes:3"), "{info}");
     }

@@ -178,9 +178,9 @@ async fn time_pages(address: SocketAddr) -> Result<Vec<(Duration, Duration)>> {
             let request = Request::get(format!("/console{path}"))
                 .header("host", "ladder")
                 .header("cookie", cookie);
-            let began = Instant::now();
+            let started = Instant::now();
             let response = send(&mut connection, request.body(Full::default())?).await?;
-            times.push(began.elapsed());
+            times.push(started.elapsed());
             let text = String::from_utf8_lossy(response.body());
             if response.status() != StatusCode::OK
                 || !text.contains(expected)

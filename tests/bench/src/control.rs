@@ -18,7 +18,7 @@ use crate::open_loop::{attempt, connect};
 use crate::program::{HEAD, Program, github_event};
 use crate::queue::Result;
 
-const FEW: u32 = 100;
+const SMALL_TENANT_COUNT: u32 = 100;
 
 /// The numbers of changes for measuring the cost, and for measuring the time until one is live.
 const CHANGES: u32 = 1000;
@@ -61,14 +61,14 @@ async fn row([first, second]: &[Program; 2], tenants: u32) -> Result<String> {
     let before = cpu()?;
     let mut puts = Vec::new();
     for n in 0..CHANGES {
-        let began = Instant::now();
+        let started = Instant::now();
         put(
             &mut api,
-            &format!("t{}/sources/a", n % FEW),
+            &format!("t{}/sources/a", n % SMALL_TENANT_COUNT),
             source(&format!("{SECRET} {tenants} {n}")),
         )
         .await?;
-        puts.push(began.elapsed());
+        puts.push(started.elapsed());
     }
     let cost = cpu()?.saturating_sub(before) / CHANGES;
     let mut live = Vec::new();
@@ -85,12 +85,12 @@ async fn row([first, second]: &[Program; 2], tenants: u32) -> Result<String> {
             }
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
-        let began = Instant::now();
+        let started = Instant::now();
         put(&mut api, "t0/sources/gh", source(SECRET)).await?;
         while !accepts(n, u32::MAX).await? {
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
-        live.push(began.elapsed());
+        live.push(started.elapsed());
     }
     let slowest = live.iter().max().copied().unwrap_or_default();
     let cells = [median(puts), cost, median(live), slowest];
@@ -114,12 +114,12 @@ pub async fn measure(gateway: &str, many: u32) -> Result<()> {
     let directories = [tempfile::tempdir()?, tempfile::tempdir()?];
     let start = |n: usize| start(gateway, directories[n].path(), &server.url("postgres"));
     let mut table = "| tenants | PUT ms | CPU per change ms | live after ms | slowest ms | start ms |\n|---|---|---|---|---|---|".to_owned();
-    for tenants in [0..FEW, FEW..many] {
+    for tenants in [0..SMALL_TENANT_COUNT, SMALL_TENANT_COUNT..many] {
         let first = start(0)?;
         create(first.addresses[2], tenants.clone()).await?;
-        let began = Instant::now();
+        let started_at = Instant::now();
         let second = start(1)?;
-        let started = began.elapsed().as_millis();
+        let started = started_at.elapsed().as_millis();
         table.extend([format!(
             "\n| {} |{} {started} |",
             tenants.end,

@@ -14,9 +14,9 @@ use super::open_loop::{self, Load};
 
 /// The number of concurrent clients that call the looping plugin. The next two constants count the slowly sent bodies
 /// and the requests that need a key fetched.
-const COMPUTING: usize = 8;
+const CPU_BOUND_REQUESTS: usize = 8;
 const TRICKLING: usize = 200;
-const WANTING_KEYS: usize = 16;
+const KEY_FETCH_REQUESTS: usize = 16;
 /// How long a client waits for a response before it starts a new request.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -52,10 +52,10 @@ async fn beside(to: SocketAddr) {
     for number in 0..TRICKLING {
         tokio::spawn(trickle(to, Duration::from_millis(5 * number as u64)));
     }
-    for _ in 0..COMPUTING {
+    for _ in 0..CPU_BOUND_REQUESTS {
         tokio::spawn(send_repeatedly(to, |_| post("spin", "{}")));
     }
-    for client in 0..WANTING_KEYS {
+    for client in 0..KEY_FETCH_REQUESTS {
         tokio::spawn(send_repeatedly(to, move |n| unknown_key(client, n)));
     }
     std::future::pending::<()>().await;

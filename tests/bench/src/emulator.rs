@@ -74,10 +74,12 @@ async fn delay_proxy(upstream: SocketAddr, delay: Duration) -> io::Result<Socket
                     return;
                 };
                 let _ = (from.set_nodelay(true), to.set_nodelay(true));
-                let (from, back) = from.into_split();
+                let (from, client_writer) = from.into_split();
                 let (mut responses, to) = to.into_split();
-                let mut back = back;
-                tokio::spawn(async move { tokio::io::copy(&mut responses, &mut back).await });
+                let mut client_writer = client_writer;
+                tokio::spawn(
+                    async move { tokio::io::copy(&mut responses, &mut client_writer).await },
+                );
                 copy_delayed(from, to, delay).await;
             });
         }
@@ -123,7 +125,7 @@ async fn dynamodb() -> io::Result<SocketAddr> {
         timeout,
     };
     let compared = (
-        Arc::new(ClockSkew::of("dynamodb")),
+        Arc::new(ClockSkew::new("dynamodb")),
         Arc::new(SystemClock) as _,
     );
     let store = DynamoStore::new(&shared, &settings, compared);

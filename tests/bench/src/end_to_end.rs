@@ -24,7 +24,7 @@ use crate::queue::Result;
 use crate::report::{self, MISSING, Table, float, medians};
 
 /// The number of signed events. The closed loop leaves two thirds of them for the open loop.
-const SUPPLY: u32 = 450_000;
+const SIGNED_EVENTS: u32 = 450_000;
 const SECOND: Duration = Duration::from_secs(1);
 
 const COLUMNS: [&str; 9] = [
@@ -114,7 +114,7 @@ impl Server<'_> {
             ..
         } = &mut deployment;
         let cpu_before = program.cpu_time()?;
-        let began = Instant::now();
+        let started = Instant::now();
         let accepts = provider
             .closed_loop(CONNECTIONS, duration, events.count() / 3)
             .await?;
@@ -123,7 +123,7 @@ impl Server<'_> {
             MISSING
         } else {
             application.wait_for(provider).await?;
-            count / began.elapsed().as_secs_f64()
+            count / started.elapsed().as_secs_f64()
         };
         let cpu = program.cpu_time()?.saturating_sub(cpu_before).as_secs_f64() * 1e6 / count;
         let [p50, p99, arrival_p50, arrival_p99] = match work {
@@ -184,7 +184,7 @@ async fn alternate<const N: usize>(
 /// Compares Hookgate with qhook and the relay. Prints Markdown, and writes JSON to the file `output`.
 #[tokio::main(flavor = "current_thread")]
 pub async fn measure(program: &str, peer: &str, rounds: u32, output: &Path) -> Result<()> {
-    let [keyed, distinct] = [100, DISTINCT].map(|keys| Events::sign(SUPPLY, keys));
+    let [keyed, distinct] = [100, DISTINCT].map(|keys| Events::sign(SIGNED_EVENTS, keys));
     let plain = Server::Minimal(program);
     let initialized = Server::Initialized(program);
     let [wal, rollback] = ["WAL", "DELETE"].map(|journal| Server::Qhook {
@@ -242,27 +242,28 @@ pub async fn measure(program: &str, peer: &str, rounds: u32, output: &Path) -> R
 /// `results` has the order of the setups in [`measure`].
 fn ratios(results: &[Figures; 10]) -> Table<2> {
     let mut table = Table::new("ratio", ["measured", "target"]);
-    let [.., own, wal, rollback] = results.map(|figures| figures[ACCEPT_RATE]);
-    table.push("P5: accepts, to qhook with WAL", [own / wal, 25.0]);
+    let [.., hookgate, wal, rollback] = results.map(|figures| figures[ACCEPT_RATE]);
+    table.push("P5: accepts, to qhook with WAL", [hookgate / wal, 25.0]);
     table.push(
         "P5: accepts, to qhook with its default journal",
-        [own / rollback, 25.0],
+        [hookgate / rollback, 25.0],
     );
-    let [_, _, keyed, own, limit, wal, rollback, ..] = results.map(|figures| figures[EVENT_RATE]);
-    table.push("P12: 100 keys, to distinct keys", [keyed / own, 0.8]);
-    table.push("P14: events, to qhook with WAL", [own / wal, 20.0]);
+    let [_, _, keyed, hookgate, limit, wal, rollback, ..] =
+        results.map(|figures| figures[EVENT_RATE]);
+    table.push("P12: 100 keys, to distinct keys", [keyed / hookgate, 0.8]);
+    table.push("P14: events, to qhook with WAL", [hookgate / wal, 20.0]);
     table.push(
         "P14: events, to qhook with its default journal",
-        [own / rollback, 20.0],
+        [hookgate / rollback, 20.0],
     );
-    table.push("P14: events, to the relay", [own / limit, 0.25]);
+    table.push("P14: events, to the relay", [hookgate / limit, 0.25]);
     table
 }
 
 /// Compares two builds of `hookgate`. Each ratio is the median of the rounds' ratios.
 #[tokio::main(flavor = "current_thread")]
 pub async fn compare(programs: [&str; 2], rounds: u32) -> Result<()> {
-    let [keyed, distinct] = [100, DISTINCT].map(|keys| Events::sign(SUPPLY, keys));
+    let [keyed, distinct] = [100, DISTINCT].map(|keys| Events::sign(SIGNED_EVENTS, keys));
     let [old, new] = programs.map(Server::Minimal);
     let mut table = Table::new(
         "work",

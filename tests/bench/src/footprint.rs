@@ -20,22 +20,22 @@ use crate::report::{Table, medians};
 const RESTARTS: &str = "plugins.cache = 'compiled'\nserver.drain_delay = '0s'\n";
 
 /// The time for background work to finish before memory is read.
-const SETTLE: Duration = Duration::from_secs(1);
+const SETTLE_TIME: Duration = Duration::from_secs(1);
 
 /// Compares the gateway alone with the worker, history, API, console, payload store, queue listener and tracing all on.
 #[tokio::main(flavor = "current_thread")]
 pub async fn idle(program: &str) -> Result<()> {
     let unused = TcpListener::bind("127.0.0.1:0").await?;
     let url = format!("https://{}", unused.local_addr()?);
-    let alone = format!("{HEAD}{RESTARTS}[tenants.t]\n{SOURCE}");
+    let ingress_only = format!("{HEAD}{RESTARTS}[tenants.t]\n{SOURCE}");
     let everything = format!(
         "{API}history = {{}}\npayloads.directory = 'payloads'\n\
-         queue.listen = {{ address = '127.0.0.1:0', access_keys.ladder = 'env:SECRET' }}\n{alone}{}",
+         queue.listen = {{ address = '127.0.0.1:0', access_keys.ladder = 'env:SECRET' }}\n{ingress_only}{}",
         destination(&url)
     );
     let mut table = Table::new("setup", ["ready ms", "RSS MiB", "anonymous MiB"]);
     for (name, text, variables) in [
-        ("gateway alone", alone, Vec::new()),
+        ("gateway alone", ingress_only, Vec::new()),
         (
             "every subsystem",
             everything,
@@ -50,10 +50,10 @@ pub async fn idle(program: &str) -> Result<()> {
         start()?.stop()?;
         let mut rounds = Vec::new();
         for _ in 0..5 {
-            let began = Instant::now();
+            let started = Instant::now();
             let gateway = start()?;
-            let ready = ms(began.elapsed());
-            sleep(SETTLE).await;
+            let ready = ms(started.elapsed());
+            sleep(SETTLE_TIME).await;
             rounds.push([
                 ready,
                 gateway.mebibytes("VmRSS:")?,
@@ -91,12 +91,12 @@ pub async fn connections(program: &str, count: u32) -> Result<()> {
     Program::serve(program, directory.path(), &text)?.stop()?;
     let gateway = Program::serve(program, directory.path(), &text)?;
     let mut open = vec![used_connection(&gateway).await?];
-    sleep(SETTLE).await;
+    sleep(SETTLE_TIME).await;
     let before = gateway.mebibytes("VmRSS:")?;
     for _ in 0..count {
         open.push(used_connection(&gateway).await?);
     }
-    sleep(SETTLE * 3).await;
+    sleep(SETTLE_TIME * 3).await;
     let after = gateway.mebibytes("VmRSS:")?;
     if open.iter().any(Connection::is_closed) {
         return Err("the gateway closed an idle connection".into());

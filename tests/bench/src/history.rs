@@ -50,7 +50,7 @@ async fn round(gateway: &str, history: &str) -> Result<Round> {
             .collect();
         senders.push((connect(gateway.addresses[0]).await?, requests));
     }
-    let began = Instant::now();
+    let started = Instant::now();
     let senders = senders.into_iter().map(async |(mut connection, requests)| {
         let mut slowest = Duration::ZERO;
         for request in requests {
@@ -81,7 +81,7 @@ async fn round(gateway: &str, history: &str) -> Result<Round> {
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
     Ok(Round {
-        elapsed: began.elapsed(),
+        elapsed: started.elapsed(),
         slowest,
         lost: count("lost").await?,
         removed: count("removed_early").await?,
@@ -127,15 +127,16 @@ pub async fn ingest(gateway: &str) -> Result<()> {
     println!(
         "| history | events/s | of the rate without | slowest response ms | records lost | partitions removed |\n|---|---|---|---|---|---|"
     );
-    for (name, own) in names.iter().zip(&rounds) {
-        let total = |part: fn(&Round) -> u64| own.iter().map(part).sum::<u64>();
-        let slowest = median(own.iter().map(|round| round.slowest).collect()).as_millis();
+    for (name, variant_rounds) in names.iter().zip(&rounds) {
+        let total = |part: fn(&Round) -> u64| variant_rounds.iter().map(part).sum::<u64>();
+        let slowest =
+            median(variant_rounds.iter().map(|round| round.slowest).collect()).as_millis();
         let lost = total(|round| round.lost);
         let removed = total(|round| round.removed);
         println!(
             "| {name} | {:.0} | {:.2} | {slowest} | {lost} | {removed} |",
-            rate(own),
-            rate(own) / rate(&rounds[0])
+            rate(variant_rounds),
+            rate(variant_rounds) / rate(&rounds[0])
         );
     }
     Ok(())

@@ -39,7 +39,7 @@ async fn install(sql: &Sql, (is_locked, work): (bool, u32)) -> Result<()> {
         ms => format!("PERFORM pg_sleep({ms} / 1000.0);"),
     };
     let (before, after) = documented.split_once("'ticket';").ok_or("no such read")?;
-    sql.ask(&format!(
+    sql.query(&format!(
         "DROP FUNCTION IF EXISTS sell; DROP TABLE IF EXISTS stock; TRUNCATE hookgate.processed_events;
          {before}'ticket'{lock}; {work}{after} INSERT INTO stock VALUES ('ticket', 0, 0)"
     ))
@@ -47,14 +47,14 @@ async fn install(sql: &Sql, (is_locked, work): (bool, u32)) -> Result<()> {
     Ok(())
 }
 
-async fn turn(sql: &Sql, [gateway, program]: [&str; 2], totals: &mut Totals) -> Result<()> {
+async fn run_round(sql: &Sql, [gateway, program]: [&str; 2], totals: &mut Totals) -> Result<()> {
     let queue = Queue::start(gateway, ROUND_EVENTS, ROUND_EVENTS).await?;
     let to = format!(
         "databases.a.url = '{}'\ndestinations.a = {{ database = 'a', function = 'sell' }}",
         sql.url
     );
-    let worker = Worker::with(program, &queue, &to)?;
-    let began = Instant::now();
+    let worker = Worker::with_config(program, &queue, &to)?;
+    let started = Instant::now();
     let count = async |name: &str| worker.metric(name).await.unwrap_or(0);
     let exit = async {
         loop {
@@ -66,10 +66,10 @@ async fn turn(sql: &Sql, [gateway, program]: [&str; 2], totals: &mut Totals) -> 
         }
     };
     let parked = timeout(Duration::from_mins(10), exit).await?;
-    totals.times.push(began.elapsed());
+    totals.times.push(started.elapsed());
     totals.parked += parked;
     totals.conflicts += count("attempts_total{destination=\"a\",result=\"conflict\"}").await;
-    match sql.ask("SELECT sold FROM stock").await {
+    match sql.query("SELECT sold FROM stock").await {
         sold if sold == (ROUND_EVENTS - parked).to_string() => Ok(()),
         sold => Err(format!("the row counts {sold} of {ROUND_EVENTS} events").into()),
     }
@@ -84,9 +84,9 @@ pub async fn compare(programs: [&str; 2]) -> Result<()> {
     let mut all_totals = vec![Totals::default(); VARIANTS.len()];
     for number in 1..=ROUNDS {
         eprintln!("turn {number} of {ROUNDS}");
-        for (way, totals) in VARIANTS.into_iter().zip(&mut all_totals) {
-            install(&sql, way).await?;
-            turn(&sql, programs, totals).await?;
+        for (variant, totals) in VARIANTS.into_iter().zip(&mut all_totals) {
+            install(&sql, variant).await?;
+            run_round(&sql, programs, totals).await?;
             totals.deadlocks += server
                 .log()
                 .iter()
@@ -107,14 +107,14 @@ pub async fn compare(programs: [&str; 2]) -> Result<()> {
         },
     ) in VARIANTS.into_iter().zip(all_totals)
     {
-        let way = if is_locked {
+        let variant = if is_locked {
             "FOR UPDATE"
         } else {
             "optimistic"
         };
         let rate = f64::from(ROUND_EVENTS) / crate::median(times).as_secs_f64();
         let conflicts = f64::from(conflicts) / f64::from(ROUND_EVENTS * ROUNDS);
-        println!("| {way} | {work} ms | {rate:.0} | {conflicts:.1} | {parked} | {deadlocks} |");
+        println!("| {variant} | {work} ms | {rate:.0} | {conflicts:.1} | {parked} | {deadlocks} |");
     }
     Ok(())
 }

@@ -133,11 +133,11 @@ struct Instance<'a> {
 impl<'a> Instance<'a> {
     fn start(
         gateway: &'a str,
-        more: &str,
+        extra_config: &str,
         (failing, a): (u32, SocketAddr),
         b: SocketAddr,
     ) -> Result<Self> {
-        let mut text = format!("{HEAD}{more}");
+        let mut text = format!("{HEAD}{extra_config}");
         let directory = tempfile::tempdir()?;
         let idle = if failing == 1 { 0 } else { failing * 9 - 1 };
         let tenants = (0..failing)
@@ -170,8 +170,8 @@ impl<'a> Instance<'a> {
         }
     }
 
-    /// Sends an event for each key as fast as possible. Each of the failing tenants gets `each` consecutive keys.
-    async fn burst(&self, keys: Range<u32>, each: u32) -> Result<()> {
+    /// Sends an event for each key as fast as possible. Each of the failing tenants gets `events_per_key` consecutive keys.
+    async fn burst(&self, keys: Range<u32>, events_per_key: u32) -> Result<()> {
         let mut senders = JoinSet::new();
         for offset in 0..CONNECTIONS {
             let mut connection = connect(self.program.addresses[0]).await?;
@@ -180,7 +180,7 @@ impl<'a> Instance<'a> {
                 for key in keys.skip(offset as usize).step_by(CONNECTIONS as usize) {
                     while !attempt(
                         &mut connection,
-                        github_event(&format!("a{}", key / each), key, 0),
+                        github_event(&format!("a{}", key / events_per_key), key, 0),
                     )
                     .await
                     {
@@ -194,14 +194,14 @@ impl<'a> Instance<'a> {
     }
 }
 
-/// Sends the healthy tenant's events on a fixed schedule until `is_over`. Returns the time at which each was due.
-async fn trickle(address: SocketAddr, is_over: &AtomicBool) -> Result<Vec<Instant>> {
+/// Sends the healthy tenant's events on a fixed schedule until `is_done`. Returns the time at which each was due.
+async fn trickle(address: SocketAddr, is_done: &AtomicBool) -> Result<Vec<Instant>> {
     let mut due = Vec::new();
     let mut senders = JoinSet::new();
-    let began = Instant::now();
-    for key in (0..).take_while(|_| !is_over.load(Relaxed)) {
-        due.push(began + INTERVAL * key);
-        sleep_until(began + INTERVAL * key).await;
+    let started = Instant::now();
+    for key in (0..).take_while(|_| !is_done.load(Relaxed)) {
+        due.push(started + INTERVAL * key);
+        sleep_until(started + INTERVAL * key).await;
         senders.spawn(async move {
             let connection = connect(address).await;
             attempt(&mut connection.ok()?, github_event("b", key, 0))
@@ -238,13 +238,13 @@ async fn round(
     if let Some(socket) = socket.take_if(|_| behavior != Behavior::Down) {
         servers.push(a.serve(socket.listen(4096)?, behavior));
     }
-    let is_over = AtomicBool::new(false);
+    let is_done = AtomicBool::new(false);
     let burst = async {
         let sent = site.burst(0..BURST, BURST / failing).await;
-        is_over.store(true, Relaxed);
+        is_done.store(true, Relaxed);
         sent
     };
-    let ((), due) = tokio::try_join!(burst, trickle(site.program.addresses[0], &is_over))?;
+    let ((), due) = tokio::try_join!(burst, trickle(site.program.addresses[0], &is_done))?;
     b.receives(u32::try_from(due.len())?, Duration::from_secs(30))
         .await?;
     let arrived = b.accepted.lock().expect("no panic").clone();
@@ -275,8 +275,8 @@ pub async fn outages(gateway: &str) -> Result<()> {
         let mut delays = Vec::new();
         let mut recovery = Duration::ZERO;
         for _ in 0..ROUNDS {
-            let (more, recovered) = round(gateway, behavior, failing).await?;
-            delays.extend(more);
+            let (round_latencies, recovered) = round(gateway, behavior, failing).await?;
+            delays.extend(round_latencies);
             recovery = recovery.max(recovered);
         }
         delays.sort_unstable();
@@ -305,7 +305,7 @@ pub async fn large_backlog(gateway: &str, events: u32) -> Result<()> {
     );
     let phase =
         async |name: &str, count: u32, work: &mut (dyn Future<Output = Result<()>> + Unpin)| {
-            let began = Instant::now();
+            let started = Instant::now();
             let mut highest = 0;
             eprintln!("{name}");
             while timeout(Duration::from_secs(1), &mut *work)
@@ -316,7 +316,7 @@ pub async fn large_backlog(gateway: &str, events: u32) -> Result<()> {
             {
                 highest = highest.max(site.program.memory()?);
             }
-            let rate = f64::from(count) / began.elapsed().as_secs_f64();
+            let rate = f64::from(count) / started.elapsed().as_secs_f64();
             let file = site
                 .directory
                 .path()

@@ -88,7 +88,7 @@ fn print_rounds(latencies: &Latencies, bursts: &[Range<Instant>]) {
             .collect();
         let both = [latencies.within(&pauses), latencies.within(bursts)];
         let [p50, p99] =
-            [500, 990].map(|of_1000| both.each_ref().map(|part| ms(part.permille(of_1000))));
+            [500, 990].map(|permille| both.each_ref().map(|part| ms(part.permille(permille))));
         println!(
             "| {name} | {:.2} | {:.2} | {:.2} | {:.2} | {:.2} |",
             p50[0],

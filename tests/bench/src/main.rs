@@ -243,7 +243,7 @@ fn deliveries(
 /// the number of failures.
 fn load(load: open_loop::Load) {
     let latencies = open_loop::run(load).expect("connections");
-    let [p50, p99, p999] = [500, 990, 999].map(|of_1000| ms(latencies.permille(of_1000)));
+    let [p50, p99, p999] = [500, 990, 999].map(|permille| ms(latencies.permille(permille)));
     let count = latencies.count();
     let failed = latencies.failed;
     println!("RESULT {count} {p50:.3} {p99:.3} {p999:.3} {failed}");

@@ -44,12 +44,12 @@ pub struct Load {
 }
 
 impl Load {
-    fn request(&self, number: u64, began: Instant) -> Request<Full<Bytes>> {
+    fn request(&self, number: u64, started: Instant) -> Request<Full<Bytes>> {
         let (head, tail) = &self.body_frame;
         // Use the signed bodies in order, and start over when they run out.
         let at = usize::try_from(number).unwrap_or_default() % self.signatures.len();
         let body = format!("{head}{:012}{tail}", at + 1);
-        let id = format!("{}-{number}", began.elapsed().as_nanos());
+        let id = format!("{}-{number}", started.elapsed().as_nanos());
         let request = Request::post(format!("/in/{}", self.source))
             .header("host", "ladder")
             .header("content-type", "application/json")
@@ -92,9 +92,9 @@ pub struct Latencies {
 }
 
 impl Latencies {
-    /// Returns the latency quantile `of_1000` / 1000. For example, 990 gives the 99th percentile.
-    pub fn permille(&self, of_1000: usize) -> Duration {
-        let at = (self.sorted.len() * of_1000 / 1000).min(self.sorted.len().saturating_sub(1));
+    /// Returns the latency quantile `permille` / 1000. For example, 990 gives the 99th percentile.
+    pub fn permille(&self, permille: usize) -> Duration {
+        let at = (self.sorted.len() * permille / 1000).min(self.sorted.len().saturating_sub(1));
         self.sorted
             .get(at)
             .map_or(Duration::ZERO, |sample| sample.0)
@@ -226,8 +226,8 @@ pub async fn run(load: Load) -> std::io::Result<Latencies> {
         connections: load.connections,
         accepted: StatusCode::ACCEPTED,
     };
-    let began = Instant::now();
-    send(pace, Box::new(move |number| load.request(number, began))).await
+    let started = Instant::now();
+    send(pace, Box::new(move |number| load.request(number, started))).await
 }
 
 /// Like [`run`], on the caller's runtime.

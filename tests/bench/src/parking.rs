@@ -38,13 +38,13 @@ fn due(start: Instant, number: u32) -> Instant {
 /// Runs a `hookgate-worker` command and returns how long it took.
 fn command(program: &str, queue: &Queue, arguments: &str) -> Result<Duration> {
     let mut command = Command::new(program);
-    let began = Instant::now();
+    let started = Instant::now();
     command
         .args(arguments.split(' '))
         .arg("--config")
         .arg(queue.directory.path().join("worker.toml"));
     if block_in_place(|| command.stdout(Stdio::null()).status())?.success() {
-        Ok(began.elapsed())
+        Ok(started.elapsed())
     } else {
         Err(format!("`{arguments}` failed").into())
     }
@@ -128,14 +128,14 @@ async fn run(gateway: &str, program: &str, has_poison: bool) -> Result<Vec<(u32,
 /// Runs the load with and without an event that always fails. Prints the lags and writes a plot of them.
 #[tokio::main]
 pub async fn poison(gateway: &str, program: &str, plot: &str) -> Result<()> {
-    let without = run(gateway, program, false).await?;
-    let with = run(gateway, program, true).await?;
+    let without_poison = run(gateway, program, false).await?;
+    let with_poison = run(gateway, program, true).await?;
     let mut lines = Vec::new();
     println!("| lag, p50 and p99 | before | parked | after |\n|---|---|---|---|");
     for (name, colour, effects, is_key) in [
-        ("a run without poison", "#777", &without, false),
-        ("the poisoned key", "#c45100", &with, true),
-        ("the other 99 keys", "#0060b0", &with, false),
+        ("a run without poison", "#777", &without_poison, false),
+        ("the poisoned key", "#c45100", &with_poison, true),
+        ("the other 99 keys", "#0060b0", &with_poison, false),
     ] {
         let percentiles = |seconds: std::ops::Range<u32>| {
             let meant = effects.iter().filter(|(number, _)| {

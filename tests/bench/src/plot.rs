@@ -13,8 +13,8 @@ fn y(ms: f64) -> f64 {
 /// Draws the plot. Each line has a name, a colour, and one lag for each of 30 seconds. Each mark labels a point in
 /// time.
 pub fn lags(lines: &[(&str, &str, Vec<Duration>)], marks: &[(u32, &str)]) -> String {
-    let text = |x: u32, y: f64, more: &str, text: &str| {
-        format!("<text x='{x}' y='{y:.0}' {more}>{text}</text>")
+    let text = |x: u32, y: f64, attributes: &str, text: &str| {
+        format!("<text x='{x}' y='{y:.0}' {attributes}>{text}</text>")
     };
     let middle = "text-anchor='middle'";
     let mut parts = vec![

@@ -56,15 +56,15 @@ async fn worker(
     sql: &Sql,
     [gateway, program]: [&str; 2],
     keys: u32,
-    more: &str,
+    extra_config: &str,
 ) -> Result<Duration> {
     let queue = Queue::start(gateway, ROUND_EVENTS, keys).await?;
     let to = format!(
-        "databases.a.url = '{}'\ndestinations.a.database = 'a'\n{more}",
+        "databases.a.url = '{}'\ndestinations.a.database = 'a'\n{extra_config}",
         sql.url
     );
-    let worker = Worker::with(program, &queue, &to)?;
-    let began = Instant::now();
+    let worker = Worker::with_config(program, &queue, &to)?;
+    let started = Instant::now();
     let done = async {
         while worker.metric("events_total{outcome=\"done\"}").await.ok() != Some(ROUND_EVENTS) {
             sleep(Duration::from_millis(50)).await;
@@ -72,23 +72,23 @@ async fn worker(
     };
     timeout(Duration::from_mins(10), done).await?;
     worker.idle().await?;
-    let took = began.elapsed();
-    queue.expect_empty().await.map(|()| took)
+    let elapsed = started.elapsed();
+    queue.expect_empty().await.map(|()| elapsed)
 }
 
 /// Runs `write` on empty tables, and returns the rows per second.
 async fn rate(sql: &Sql, write: impl Future<Output = Result<Duration>>) -> Result<f64> {
-    sql.ask("TRUNCATE hookgate.processed_events, hookgate.webhook_events")
+    sql.query("TRUNCATE hookgate.processed_events, hookgate.webhook_events")
         .await;
-    sql.ask("CHECKPOINT").await;
-    let took = write.await?;
+    sql.query("CHECKPOINT").await;
+    let elapsed = write.await?;
     let rows = sql
-        .ask("SELECT count(*) FROM hookgate.webhook_events")
+        .query("SELECT count(*) FROM hookgate.webhook_events")
         .await;
     if rows != ROUND_EVENTS.to_string() {
         return Err(format!("{rows} of {ROUND_EVENTS} rows were written").into());
     }
-    Ok(f64::from(ROUND_EVENTS) / took.as_secs_f64())
+    Ok(f64::from(ROUND_EVENTS) / elapsed.as_secs_f64())
 }
 
 /// Alternates `pgbench` and one or more builds of the worker, and prints the medians.
@@ -103,16 +103,19 @@ pub async fn speed(gateway: &str, workers: &[&str]) -> Result<()> {
     let row = "SELECT replace(format('0, %L, %L, %L, %L, %L, %L, %L, now(), NULL, NULL, NULL, E%L, %L',
         destination, effect, key, tenant, source, id, type, context, convert_from(body, 'UTF8')), ':', '\\x3a')
         FROM hookgate.webhook_events LIMIT 1";
-    let row = sql.ask(row).await;
+    let row = sql.query(row).await;
     let mut table = Table::new("setup", ["rows/s", "pgbench rows/s", "ratio"]);
     for (name, keys, settings) in SETUPS {
         let mut rounds = vec![Vec::new(); workers.len()];
         for turn in 1..=ROUNDS {
             let limit = rate(&sql, async { pgbench(&sql, &row) }).await?;
             for (program, rounds) in workers.iter().zip(&mut rounds) {
-                let own = rate(&sql, worker(&sql, [gateway, program], keys, settings)).await?;
-                eprintln!("{name}, round {turn} of {ROUNDS}: {own:.0} rows/s with {program}");
-                rounds.push([own, limit, own / limit]);
+                let worker_rate =
+                    rate(&sql, worker(&sql, [gateway, program], keys, settings)).await?;
+                eprintln!(
+                    "{name}, round {turn} of {ROUNDS}: {worker_rate:.0} rows/s with {program}"
+                );
+                rounds.push([worker_rate, limit, worker_rate / limit]);
             }
         }
         for (program, rounds) in workers.iter().zip(&rounds) {

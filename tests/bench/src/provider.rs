@@ -129,14 +129,14 @@ impl Provider {
         let first = self.sent;
         let end = (self.sent + limit).min(self.events.count);
         let next = Arc::new(AtomicU32::new(first));
-        let began = Instant::now();
+        let started = Instant::now();
         let mut senders = JoinSet::<Result<()>>::new();
         for _ in 0..connections {
             let provider = self.clone();
             let next = Arc::clone(&next);
             senders.spawn(async move {
                 let mut connection = connect(provider.address).await?;
-                while began.elapsed() < duration {
+                while started.elapsed() < duration {
                     let number = next.fetch_add(1, Relaxed);
                     if number >= end {
                         break;
@@ -151,7 +151,7 @@ impl Provider {
         }
         crate::join_all(senders).await?;
         self.sent = next.load(Relaxed).min(end);
-        Ok(f64::from(self.sent - first) / began.elapsed().as_secs_f64())
+        Ok(f64::from(self.sent - first) / started.elapsed().as_secs_f64())
     }
 
     /// Sends events at a fixed rate, and returns the latencies of the responses.

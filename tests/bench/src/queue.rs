@@ -89,13 +89,13 @@ impl Queue {
         Self::serve(program, filled(depth, keys).await?, "")
     }
 
-    /// Starts a gateway in `directory`, with `more` appended to its configuration.
-    pub fn serve(program: &str, directory: TempDir, more: &str) -> Result<Self> {
+    /// Starts a gateway in `directory`, with `extra_config` appended to its configuration.
+    pub fn serve(program: &str, directory: TempDir, extra_config: &str) -> Result<Self> {
         let config = directory.path().join("hookgate.toml");
-        std::fs::write(&config, format!("{CONFIG}{more}"))?;
-        let began = Instant::now();
+        std::fs::write(&config, format!("{CONFIG}{extra_config}"))?;
+        let started = Instant::now();
         let gateway = Program::spawn(&mut Program::command(program, "serve", &config))?;
-        let start = began.elapsed();
+        let start = started.elapsed();
         let [ingress, _, listener] = gateway.addresses[..] else {
             return Err("the gateway has no queue listener".into());
         };
@@ -120,7 +120,7 @@ impl Queue {
     /// Receives and deletes `messages` messages with `clients` concurrent clients, and returns the elapsed time.
     pub async fn consume(&self, messages: u32, clients: u32) -> Result<Duration> {
         let mut all = JoinSet::new();
-        let began = Instant::now();
+        let started = Instant::now();
         for first in 0..clients {
             let sqs = self.sqs.clone();
             all.spawn(async move {
@@ -131,7 +131,7 @@ impl Queue {
             });
         }
         crate::join_all(all).await?;
-        Ok(began.elapsed())
+        Ok(started.elapsed())
     }
 
     /// Returns an error unless every message has been deleted.
@@ -181,40 +181,40 @@ async fn consume_ten(sqs: &Client) -> Result<()> {
 #[tokio::main]
 pub async fn measure(program: &str, depth: u32) -> Result<()> {
     eprintln!("filling a queue with {depth} messages");
-    let deep = Queue::start(program, depth + 2 * ROUNDS * ROUND_EVENTS, u32::MAX).await?;
+    let deep_queue = Queue::start(program, depth + 2 * ROUNDS * ROUND_EVENTS, u32::MAX).await?;
     println!(
         "{depth} messages: a start of {:.1?}, {}\n",
-        deep.start,
-        deep.sizes()?
+        deep_queue.start,
+        deep_queue.sizes()?
     );
     println!(
         "| clients | messages/s from {ROUND_EVENTS} | from {depth} | ratio |\n|---|---|---|---|"
     );
     for clients in [1, 8] {
-        let mut of_shallow = Vec::new();
-        let mut of_deep = Vec::new();
+        let mut shallow_results = Vec::new();
+        let mut deep_results = Vec::new();
         for _ in 0..ROUNDS {
-            of_shallow.push(
+            shallow_results.push(
                 Queue::start(program, ROUND_EVENTS, ROUND_EVENTS)
                     .await?
                     .consume(ROUND_EVENTS, clients)
                     .await?,
             );
-            of_deep.push(deep.consume(ROUND_EVENTS, clients).await?);
+            deep_results.push(deep_queue.consume(ROUND_EVENTS, clients).await?);
         }
-        let [shallow, deep] = [of_shallow, of_deep]
+        let [shallow, deep_queue] = [shallow_results, deep_results]
             .map(|times| f64::from(ROUND_EVENTS) / crate::median(times).as_secs_f64());
         println!(
-            "| {clients} | {shallow:.0} | {deep:.0} | {:.2} |",
-            deep / shallow
+            "| {clients} | {shallow:.0} | {deep_queue:.0} | {:.2} |",
+            deep_queue / shallow
         );
     }
     eprintln!("emptying it");
-    let rate = f64::from(depth) / deep.consume(depth, 8).await?.as_secs_f64();
+    let rate = f64::from(depth) / deep_queue.consume(depth, 8).await?.as_secs_f64();
     tokio::time::sleep(Duration::from_secs(15)).await;
     println!(
         "\nemptied by 8 clients at {rate:.0} messages/s; 15 s later {}",
-        deep.sizes()?
+        deep_queue.sizes()?
     );
     Ok(())
 }

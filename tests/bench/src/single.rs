@@ -144,9 +144,9 @@ async fn round(setup: Setup<'_>, gateway: &str, events: u32) -> Result<Round> {
     let listener = TcpListener::bind("127.0.0.1:0").await?;
     let directory = tempfile::tempdir()?;
     let application = listener.local_addr()?;
-    let began = Instant::now();
+    let started = Instant::now();
     let programs = setup.start(gateway, directory.path(), application).await?;
-    let start_time = began.elapsed();
+    let start_time = started.elapsed();
     let idle_mebibytes = programs.iter().map(Program::memory).sum::<Result<_>>()?;
     let next: Arc<[AtomicU32]> = (0..KEYS).map(|_| AtomicU32::new(0)).collect();
     let expected = Arc::clone(&next);
@@ -179,7 +179,7 @@ async fn round(setup: Setup<'_>, gateway: &str, events: u32) -> Result<Round> {
             .sum::<Result<Duration>>()
     };
     let cpu_before = cpu_time()?;
-    let began = Instant::now();
+    let started = Instant::now();
     let senders = senders.into_iter().map(async |(mut connection, requests)| {
         for request in requests {
             if !attempt(&mut connection, request).await {
@@ -199,7 +199,7 @@ async fn round(setup: Setup<'_>, gateway: &str, events: u32) -> Result<Round> {
     timeout(Duration::from_mins(5), calls.acquire_many(events))
         .await??
         .forget();
-    let elapsed = began.elapsed();
+    let elapsed = started.elapsed();
     let cpu_time = cpu_time()?.saturating_sub(cpu_before);
     if next.iter().any(|next| next.load(Relaxed) != events / KEYS) {
         return Err("an event was lost, repeated or out of order".into());

@@ -68,29 +68,29 @@ impl Worker {
         program: &str,
         queue: &Queue,
         latency: Duration,
-        more: &str,
+        extra_config: &str,
         accepts: impl AcceptRule,
     ) -> Result<Self> {
         let listener = TcpListener::bind("127.0.0.1:0").await?;
         let calls = Arc::new(Semaphore::new(0));
         let to = listener.local_addr()?;
         tokio::spawn(destination(listener, Arc::clone(&calls), latency, accepts));
-        let more = format!(
+        let extra_config = format!(
             "destinations.a.url = 'http://{to}'\ndestinations.a.allow_private = true\n\
-             destinations.a.secrets = ['env:SECRET']\n{more}"
+             destinations.a.secrets = ['env:SECRET']\n{extra_config}"
         );
-        let mut worker = Self::with(program, queue, &more)?;
+        let mut worker = Self::with_config(program, queue, &extra_config)?;
         worker.calls = calls;
         Ok(worker)
     }
 
-    /// Starts the worker with `more` appended to its configuration. `more` must define the destination `a`.
-    pub fn with(program: &str, queue: &Queue, more: &str) -> Result<Self> {
+    /// Starts the worker with `extra_config` appended to its configuration. `extra_config` must define the destination `a`.
+    pub fn with_config(program: &str, queue: &Queue, extra_config: &str) -> Result<Self> {
         let url = &queue.url;
         let config = queue.directory.path().join("worker.toml");
         let text = format!(
             "queue.url = '{url}'\nqueue.access_key = 'ladder'\nqueue.secret = 'env:SECRET'\n\
-             admin.listen = '127.0.0.1:0'\nroutes = [{{ to = ['a'] }}]\n{more}"
+             admin.listen = '127.0.0.1:0'\nroutes = [{{ to = ['a'] }}]\n{extra_config}"
         );
         std::fs::write(&config, text)?;
         let mut command = Command::new(program);
@@ -152,7 +152,7 @@ impl Method<'_> {
                 });
                 consumer.parking = ParkingSettings::File(queue.directory.path().join("parking"));
                 let calls = Arc::new(Semaphore::new(0));
-                let began = Instant::now();
+                let started = Instant::now();
                 let all = Arc::clone(&calls).acquire_many_owned(ROUND_EVENTS);
                 let handler = move |_| {
                     calls.add_permits(1);
@@ -161,14 +161,14 @@ impl Method<'_> {
                 consumer
                     .run_until(handler, async { drop(all.await) })
                     .await?;
-                Ok(began.elapsed())
+                Ok(started.elapsed())
             }
             Self::Program(program) => {
                 let worker = Worker::start(program, queue, Duration::ZERO, "", |_| true).await?;
-                let began = Instant::now();
+                let started = Instant::now();
                 worker.called(ROUND_EVENTS).await?;
                 worker.idle().await?;
-                Ok(began.elapsed())
+                Ok(started.elapsed())
             }
         }
     }
@@ -177,16 +177,16 @@ impl Method<'_> {
 /// Drains a new queue with each method in alternating rounds, and prints the medians.
 #[tokio::main]
 pub async fn speed(gateway: &str, workers: &[&str]) -> Result<()> {
-    let mut ways = vec![Method::Loop(1), Method::Loop(8), Method::Library];
-    ways.extend(workers.iter().copied().map(Method::Program));
+    let mut methods = vec![Method::Loop(1), Method::Loop(8), Method::Library];
+    methods.extend(workers.iter().copied().map(Method::Program));
     println!("| keys | way | events/s | of Loop(1) | of Loop(8) |\n|---|---|---|---|---|");
     for keys in [ROUND_EVENTS, 100] {
-        let mut times = vec![Vec::new(); ways.len()];
+        let mut times = vec![Vec::new(); methods.len()];
         for turn in 1..=ROUNDS {
             eprintln!("turn {turn} of {ROUNDS}");
-            for (way, times) in ways.iter().zip(&mut times) {
+            for (method, times) in methods.iter().zip(&mut times) {
                 let queue = Queue::start(gateway, ROUND_EVENTS, keys).await?;
-                times.push(way.empty(&queue).await?);
+                times.push(method.empty(&queue).await?);
                 queue.expect_empty().await?;
             }
         }
@@ -194,9 +194,9 @@ pub async fn speed(gateway: &str, workers: &[&str]) -> Result<()> {
             .into_iter()
             .map(|times| f64::from(ROUND_EVENTS) / crate::median(times).as_secs_f64());
         let rates: Vec<_> = rates.collect();
-        for (way, rate) in ways.iter().zip(&rates) {
+        for (method, rate) in methods.iter().zip(&rates) {
             println!(
-                "| {keys} | {way:?} | {rate:.0} | {:.2} | {:.2} |",
+                "| {keys} | {method:?} | {rate:.0} | {:.2} | {:.2} |",
                 rate / rates[0],
                 rate / rates[1]
             );
@@ -210,8 +210,15 @@ pub async fn speed(gateway: &str, workers: &[&str]) -> Result<()> {
 #[tokio::main]
 pub async fn backlog(gateway: &str, program: &str, depth: u32) -> Result<()> {
     let queue = Queue::start(gateway, depth / 10 * 10, u32::MAX).await?;
-    let more = "queue.visibility = '3s'\nqueue.max_in_flight = 2500\ndestinations.a.max_concurrent = 500\n";
-    let worker = Worker::start(program, &queue, Duration::from_secs(1), more, |_| true).await?;
+    let extra_config = "queue.visibility = '3s'\nqueue.max_in_flight = 2500\ndestinations.a.max_concurrent = 500\n";
+    let worker = Worker::start(
+        program,
+        &queue,
+        Duration::from_secs(1),
+        extra_config,
+        |_| true,
+    )
+    .await?;
     println!("| effects | MiB | held | receipts lost |\n|---|---|---|---|");
     for tenth in 1..=10 {
         worker.called(depth / 10).await?;

@@ -54,10 +54,10 @@ fn edited(guest: &[u8], edits: &[u8]) -> Vec<u8> {
 ///
 /// Panics if the input violates a property described in the module documentation.
 pub fn run(input: &[u8]) {
-    let Some((which, rest)) = input.split_first() else {
+    let Some((selector, rest)) = input.split_first() else {
         return;
     };
-    let bytes = match GUESTS.get(usize::from(*which)) {
+    let bytes = match GUESTS.get(usize::from(*selector)) {
         Some(guest) => edited(guest, rest),
         None => rest.to_vec(),
     };

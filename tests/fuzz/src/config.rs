@@ -64,23 +64,23 @@ static PLUGIN: LazyLock<AnyName> = LazyLock::new(|| {
     AnyName(Arc::new(sandbox.load(&bytes).expect("a plugin")))
 });
 
-fn look(problems: &Problems) {
-    let said = format!("{problems}\n{problems:?}");
-    assert!(!said.contains(PART), "a secret is told:\n{said}");
+fn check_problems(problems: &Problems) {
+    let output = format!("{problems}\n{problems:?}");
+    assert!(!output.contains(PART), "a secret is told:\n{output}");
 }
 
 fn read(text: &[u8]) {
-    let around = Around(text);
-    let loaded = match hookgate_settings::load(Path::new(FILE), &around) {
+    let environment = Around(text);
+    let loaded = match hookgate_settings::load(Path::new(FILE), &environment) {
         Ok(loaded) => loaded,
         Err(problems) => {
             assert!(problems.has_errors());
-            return look(&problems);
+            return check_problems(&problems);
         }
     };
-    look(&loaded.problems);
-    let (tenants, problems) = loaded.tenants(&*PLUGIN, &around, &Telemetry::default(), None);
-    look(&problems);
+    check_problems(&loaded.problems);
+    let (tenants, problems) = loaded.tenants(&*PLUGIN, &environment, &Telemetry::default(), None);
+    check_problems(&problems);
     for source in tenants.sources() {
         let Err(unavailable) = &source.state else {
             continue;

@@ -106,15 +106,15 @@ async fn exchange(address: SocketAddr, pieces: [&[u8]; 2]) -> (Vec<u8>, bool) {
         tokio::task::yield_now().await;
     }
     let _ = stream.shutdown().await;
-    let mut answer = Vec::new();
-    let whole = stream.read_to_end(&mut answer).await.is_ok();
-    (answer, whole)
+    let mut response = Vec::new();
+    let whole = stream.read_to_end(&mut response).await.is_ok();
+    (response, whole)
 }
 
 /// Checks that every HTTP/1 response has a known status and a body of the declared length. A response to a HEAD request
 /// has no body.
-fn check_http1(answer: &[u8]) {
-    let text = String::from_utf8(answer.to_vec()).expect("answers are text");
+fn check_http1(response: &[u8]) {
+    let text = String::from_utf8(response.to_vec()).expect("answers are text");
     let mut pieces = text.split("HTTP/1.");
     assert_eq!(pieces.next(), Some(""), "{text:?}");
     for piece in pieces {
@@ -143,16 +143,16 @@ fn check_http1(answer: &[u8]) {
 }
 
 /// Checks that the bytes are complete HTTP/2 frames of known types within the maximum frame size.
-fn check_http2(mut answer: &[u8]) {
-    while let Some((head, rest)) = answer.split_at_checked(9) {
+fn check_http2(mut response: &[u8]) {
+    while let Some((head, rest)) = response.split_at_checked(9) {
         let length = usize::from(head[0]) << 16 | usize::from(head[1]) << 8 | usize::from(head[2]);
         assert!(length <= 16_384 && head[3] <= 9, "a frame's head: {head:?}");
         let Some(rest) = rest.get(length..) else {
             break;
         };
-        answer = rest;
+        response = rest;
     }
-    assert!(answer.is_empty(), "half a frame: {answer:?}");
+    assert!(response.is_empty(), "half a frame: {response:?}");
 }
 
 const GOOD: &[u8] =
@@ -179,17 +179,19 @@ pub fn run(input: &[u8]) {
     let (first, second) = bytes.split_at(usize::from(*pause).min(bytes.len()));
     SERVER.with(|(runtime, address)| {
         runtime.block_on(async {
-            let (answer, whole) = exchange(*address, [first, second]).await;
+            let (response, whole) = exchange(*address, [first, second]).await;
             match bytes.starts_with(PREFACE) {
                 _ if !whole => {}
-                true => check_http2(&answer),
-                false => check_http1(&answer),
+                true => check_http2(&response),
+                false => check_http1(&response),
             }
-            let (answer, _) = exchange(*address, [GOOD, b""]).await;
-            let fine = [b"HTTP/1.1 202".as_slice(), b"HTTP/1.1 200"];
+            let (response, _) = exchange(*address, [GOOD, b""]).await;
+            let success_lines = [b"HTTP/1.1 202".as_slice(), b"HTTP/1.1 200"];
             assert!(
-                fine.iter().any(|status| answer.starts_with(status)),
-                "{answer:?}"
+                success_lines
+                    .iter()
+                    .any(|status| response.starts_with(status)),
+                "{response:?}"
             );
         });
     });

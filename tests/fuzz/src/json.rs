@@ -22,13 +22,17 @@ fn strict(value: &JsonValue) -> serde_json::Value {
     }
 }
 
-fn looked_up(document: &[u8], pointers: &[&str]) -> (Vec<LookupResult>, Vec<u8>) {
-    let alone = pointers.iter().map(|pointer| {
+fn look_up_all(document: &[u8], pointers: &[&str]) -> (Vec<LookupResult>, Vec<u8>) {
+    let individual_results = pointers.iter().map(|pointer| {
         let mut one = json::lookup(document, &[pointer]);
         one.pop().expect("one answer for one pointer")
     });
     let found = json::lookup(document, pointers);
-    assert_eq!(found, alone.collect::<Vec<_>>(), "together and alone");
+    assert_eq!(
+        found,
+        individual_results.collect::<Vec<_>>(),
+        "together and alone"
+    );
     (found, json::without(document, pointers).concat())
 }
 
@@ -47,8 +51,8 @@ pub fn run(input: &[u8]) {
     let pointers: Vec<_> = pointers.lines().collect();
     let (found, left) = thread::scope(|scope| {
         let small = thread::Builder::new().stack_size(STACK);
-        let looking = small.spawn_scoped(scope, || looked_up(document, &pointers));
-        looking.expect("a thread").join().expect("an answer")
+        let lookup_thread = small.spawn_scoped(scope, || look_up_all(document, &pointers));
+        lookup_thread.expect("a thread").join().expect("an answer")
     });
     // `serde_json` rejects documents that are nested deeper than 128 levels.
     let Ok(whole) = serde_json::from_slice::<serde_json::Value>(document) else {

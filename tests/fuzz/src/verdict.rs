@@ -31,7 +31,7 @@ struct Input<'a> {
     setting: u8,
     body: &'a [u8],
     headers: Vec<(&'a str, &'a [u8])>,
-    made: Made<'a>,
+    generated: Made<'a>,
 }
 
 #[derive(Debug, Arbitrary)]
@@ -86,7 +86,7 @@ struct Memory(Vec<u8>);
 
 impl Memory {
     /// Allocates `length` zeroed bytes at an 8-byte-aligned offset and returns the offset.
-    fn room(&mut self, length: usize) -> usize {
+    fn allocate(&mut self, length: usize) -> usize {
         let at = self.0.len().next_multiple_of(8);
         self.0.resize(at + length, 0);
         at
@@ -106,9 +106,9 @@ impl Memory {
     }
 
     fn put_text(&mut self, at: usize, bytes: &[u8]) {
-        let room = self.room(bytes.len());
-        self.put(room, bytes);
-        self.put_list(at, room, bytes.len());
+        let offset = self.allocate(bytes.len());
+        self.put(offset, bytes);
+        self.put_list(at, offset, bytes.len());
     }
 
     fn put_option(&mut self, at: usize, text: Option<&Text>) {
@@ -126,7 +126,7 @@ impl Memory {
     }
 
     fn put_pairs(&mut self, at: usize, pairs: &[(Text, Text)]) {
-        let list = self.room(16 * pairs.len());
+        let list = self.allocate(16 * pairs.len());
         for (n, (name, value)) in pairs.iter().enumerate() {
             self.put_text(list + 16 * n, &name.bytes());
             self.put_text(list + 16 * n + 8, &value.bytes());
@@ -137,7 +137,7 @@ impl Memory {
     fn put_response(&mut self, at: usize, response: &Response) {
         self.put(at, &response.status.to_le_bytes());
         self.put_pairs(at + 4, &response.headers);
-        let parts = self.room(28 * response.body.len());
+        let parts = self.allocate(28 * response.body.len());
         for (n, part) in response.body.iter().enumerate() {
             self.put_text(parts + 28 * n + 4, &part.bytes());
         }
@@ -159,21 +159,21 @@ impl Memory {
     }
 
     fn put_events(&mut self, at: usize, events: &[&Event]) {
-        let list = self.room(120 * events.len());
+        let list = self.allocate(120 * events.len());
         for (n, event) in events.iter().enumerate() {
             self.put_event(list + 120 * n, event);
         }
         self.put_list(at, list, events.len());
     }
 
-    fn of(made: &Made) -> Self {
+    fn from_generated(generated: &Made) -> Self {
         let mut memory = Self::default();
-        if let Made::Raw(bytes) = made {
+        if let Made::Raw(bytes) = generated {
             memory.0.extend_from_slice(bytes);
             return memory;
         }
-        let top = memory.room(24);
-        match made {
+        let top = memory.allocate(24);
+        match generated {
             Made::Accept(event) => memory.put_events(top + 4, &[event]),
             Made::AcceptMany(events) => {
                 memory.put_events(top + 4, &events.iter().collect::<Vec<_>>());
@@ -214,7 +214,9 @@ impl Plugin for Echo {
         setup: &Arc<SourceSetup>,
     ) -> Result<CallResult, PluginFault> {
         let next = NEXT.with(RefCell::take);
-        let handled = self.0.handle(&of(delivery.headers.clone(), next), setup);
+        let handled = self
+            .0
+            .handle(&delivery_from(delivery.headers.clone(), next), setup);
         let accepts =
             matches!(&handled, Ok(handled) if matches!(handled.verdict, Verdict::Accept(_)));
         ACCEPTS.store(accepts, Relaxed);
@@ -222,7 +224,7 @@ impl Plugin for Echo {
     }
 }
 
-fn of(headers: http::HeaderMap, body: Vec<u8>) -> Arc<Delivery> {
+fn delivery_from(headers: http::HeaderMap, body: Vec<u8>) -> Arc<Delivery> {
     Arc::new(Delivery {
         id: uuid::Uuid::nil(),
         received_at: 1_700_000_000_000,
@@ -264,21 +266,21 @@ fn check(gateway: &Gateway<MemoryPair>, outcome: Outcome, accepts: bool) {
     };
     if accepts {
         // The only valid reason not to enqueue an accepted event is its size.
-        let fine = matches!(
+        let is_success = matches!(
             outcome,
             Outcome::Accepted(_) | Outcome::Duplicate(_) | Outcome::TooLarge
         );
         // The policy in these tests has no age limit.
-        assert!(fine, "an accepted event ended as {outcome:?}");
+        assert!(is_success, "an accepted event ended as {outcome:?}");
     }
     if let Outcome::Accepted(_) = outcome {
-        let held = gateway
+        let queued = gateway
             .backend
             .browse()
             .expect("memory")
             .list(0, usize::MAX)
             .expect("memory");
-        let message = &held.last().expect("an accepted event's message").message;
+        let message = &queued.last().expect("an accepted event's message").message;
         assert_eq!(message.check(MAX_MESSAGE), Ok(()));
         assert!(
             stands(&message.deduplication_id),
@@ -288,9 +290,9 @@ fn check(gateway: &Gateway<MemoryPair>, outcome: Outcome, accepts: bool) {
         assert!(stands(&message.group_id), "{:?}", message.group_id);
         assert!(message.attributes.len() <= 10, "{:?}", message.attributes);
     }
-    let answer = outcome.answer(Some(PLUGIN.manifest()));
-    let mut response = http::Response::builder().status(answer.status);
-    for (name, value) in &answer.headers {
+    let reply = outcome.into_response(Some(PLUGIN.manifest()));
+    let mut response = http::Response::builder().status(reply.status);
+    for (name, value) in &reply.headers {
         response = response.header(name, value);
     }
     let response = response.body(()).expect("an answer that HTTP takes");
@@ -321,7 +323,7 @@ pub fn run(input: &[u8]) {
             headers.append(name, value);
         }
     }
-    NEXT.set(Memory::of(&input.made).0);
+    NEXT.set(Memory::from_generated(&input.generated).0);
     let gateway = WORLD.with_borrow_mut(|(inputs, gateways)| {
         *inputs += 1;
         if *inputs % INPUTS == 0 {
@@ -338,7 +340,7 @@ pub fn run(input: &[u8]) {
     let outcome = RUNTIME.with(|runtime| {
         runtime.block_on(async {
             let now = tokio::time::Instant::now();
-            let delivery = of(headers, input.body.to_vec());
+            let delivery = delivery_from(headers, input.body.to_vec());
             gateway.deliver(&source, delivery, now, Arc::new(())).await
         })
     });

@@ -140,7 +140,9 @@ async fn a_backup_under_load_has_every_undelivered_event_and_every_claim() {
     let backup = async {
         until("events are queued and in flight", async || {
             let requests = machine.application.requests();
-            let mut bodies = requests.iter().map(|it| String::from_utf8_lossy(&it.body));
+            let mut bodies = requests
+                .iter()
+                .map(|request| String::from_utf8_lossy(&request.body));
             bodies.any(|body| body.contains("held-1")) && accepted.borrow().len() >= 200
         })
         .await;

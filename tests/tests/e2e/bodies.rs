@@ -64,9 +64,9 @@ fn gzip(bytes: &[u8]) -> Vec<u8> {
 
 /// Packs `(value, width in bits)` pairs into bytes, least significant bit first.
 fn bits(fields: &[(u32, u32)]) -> Vec<u8> {
-    let of =
+    let field_bits =
         |&(value, width): &(u32, u32)| (0..width).map(move |at| u8::from(value >> at & 1 == 1));
-    let bits: Vec<_> = fields.iter().flat_map(of).collect();
+    let bits: Vec<_> = fields.iter().flat_map(field_bits).collect();
     let byte = |bits: &[u8]| bits.iter().rfold(0, |byte, bit| byte << 1 | bit);
     bits.chunks(8).map(byte).collect()
 }
@@ -132,7 +132,7 @@ async fn ten_thousand_nested_parts_are_one_field() {
 }
 
 #[tokio::test]
-async fn a_bomb_in_gzip_is_read_up_to_its_bound() {
+async fn a_gzip_bomb_is_read_only_up_to_the_limit() {
     let bomb = gzip(&vec![b' '; 1 << 20]).repeat(256);
     assert_rejected(
         "scrapfly",
@@ -147,7 +147,7 @@ async fn a_bomb_in_gzip_is_read_up_to_its_bound() {
 }
 
 #[tokio::test]
-async fn a_bomb_in_brotli_fills_no_window_of_its_senders_choice() {
+async fn a_brotli_bomb_cannot_fill_a_sender_chosen_window() {
     let of_16_mib = brotli_bomb((15, 4), 6);
     let of_1_gib = brotli_bomb((0x11 | 30 << 8, 14), 8);
     assert_rejected(

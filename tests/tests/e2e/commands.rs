@@ -76,15 +76,15 @@ async fn events_are_counted_filtered_and_printed_as_json() {
         let lines: Vec<_> = output.stdout.lines().map(str::to_owned).collect();
         (lines.len() - 2, lines.last().cloned().unwrap_or_default())
     };
-    let more = "100 events, of 105 in the queue; to see more, use `--after 100`";
-    assert_eq!(last(&[]).await, (100, more.into()));
+    let paging_hint = "100 events, of 105 in the queue; to see more, use `--after 100`";
+    assert_eq!(last(&[]).await, (100, paging_hint.into()));
     let whole = (105, "105 events".into());
     assert_eq!(last(&["--limit", "105"]).await, whole);
     assert_eq!(last(&["--limit", "100000"]).await, whole);
     let rest = (5, "5 events, of 105 in the queue".into());
     assert_eq!(last(&["--after", "100"]).await, rest);
-    let of_source = (2, "2 events match, of 105 in the queue".into());
-    assert_eq!(last(&["--source", "acme/refunds"]).await, of_source);
+    let source_summary = (2, "2 events match, of 105 in the queue".into());
+    assert_eq!(last(&["--source", "acme/refunds"]).await, source_summary);
     let one = ["--source", "acme/orders", "--id", "o-7"];
     assert_eq!(
         last(&one).await,
@@ -132,7 +132,7 @@ async fn tail_continues_after_it_has_caught_up_until_nobody_reads() {
 }
 
 /// Runs a command whose standard output is a closed pipe. Returns its exit code and standard error.
-async fn unread(mut command: Command) -> (Option<i32>, String) {
+async fn run_with_closed_stdout(mut command: Command) -> (Option<i32>, String) {
     let (reader, writer) = io::pipe().expect("a pipe");
     drop(reader);
     command.stdout(writer).stderr(Stdio::piped());
@@ -144,25 +144,28 @@ async fn unread(mut command: Command) -> (Option<i32>, String) {
 }
 
 #[tokio::test]
-async fn a_reader_that_leaves_is_no_error_and_changes_no_exit_code() {
+async fn a_closed_output_pipe_is_not_an_error_and_keeps_the_exit_code() {
     let shop = Fixture::open(&setup::head()).await;
     shop.deliver("orders", [1]).await;
     let quiet = (Some(0), String::new());
     for arguments in [["events", "list"], ["events", "tail"]] {
         assert_eq!(
-            unread(shop.command(&arguments)).await,
+            run_with_closed_stdout(shop.command(&arguments)).await,
             quiet,
             "{arguments:?}"
         );
     }
-    let of = |arguments: &[&str]| {
+    let run_with = |arguments: &[&str]| {
         let mut command = gateway::command(shop.directory.path());
         command.args(arguments).env_remove("RUST_LOG");
         command
     };
-    assert_eq!(unread(of(&["providers"])).await, quiet);
+    assert_eq!(
+        run_with_closed_stdout(run_with(&["providers"])).await,
+        quiet
+    );
     // The secret is not set, so `check` must still exit with an error even though its output is closed.
-    let (code, output) = unread(of(&["check", "--offline"])).await;
+    let (code, output) = run_with_closed_stdout(run_with(&["check", "--offline"])).await;
     assert_eq!((code, output.as_str()), (Some(78), ""));
 }
 
@@ -221,7 +224,7 @@ async fn providers_are_listed_with_evidence_retries_identity_and_unsigned_parts(
 }
 
 #[tokio::test]
-async fn an_experimental_provider_loads_and_is_warned_of() {
+async fn an_experimental_provider_loads_and_causes_a_warning() {
     let site = hookgate_tests::site::Site::new(&setup::head());
     let site = site.source("cases", "clio", &[("secret", SECRET.as_bytes())], "");
     let (passes, output) = site.check().await;
@@ -250,7 +253,7 @@ async fn previously_valid_durations_that_conflict_with_provider_retries_only_war
 }
 
 #[tokio::test]
-async fn a_malformed_key_is_no_event_that_nothing_is_known_of() {
+async fn a_malformed_key_is_not_reported_as_an_unknown_event() {
     let config = setup::head() + &setup::orders("acme", "orders", "SECRET");
     let directory = setup::configured(&config);
     for key in ["acme", "acme.orders", "~short"] {
@@ -338,16 +341,16 @@ async fn every_line_on_standard_error_is_json_on_request() {
     let output = in_json(directory.path(), &["sevre"], None).await;
     assert_eq!(output.code, Some(2));
     assert_eq!(logged(&output.stderr)[0].0, "ERROR");
-    let nobody = ["health", "--admin", "127.0.0.1:1"];
-    let output = in_json(directory.path(), &nobody, Some("off")).await;
+    let unreachable_args = ["health", "--admin", "127.0.0.1:1"];
+    let output = in_json(directory.path(), &unreachable_args, Some("off")).await;
     let lines = logged(&output.stderr);
     assert!(
         lines[0].1.contains("\nhint: is the gateway running?"),
         "{lines:?}"
     );
     // Use a port that is already taken, so that the startup error occurs after logging has been set up.
-    let taken = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-    let listen = format!("listen = \"{}\"", taken.local_addr().unwrap());
+    let occupied = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let listen = format!("listen = \"{}\"", occupied.local_addr().unwrap());
     let head = setup::head().replacen("listen = \"127.0.0.1:0\"", &listen, 1);
     setup::configure(directory.path(), &head).unwrap();
     let output = in_json(directory.path(), &["serve"], None).await;
@@ -360,8 +363,8 @@ async fn every_line_on_standard_error_is_json_on_request() {
 #[tokio::test]
 async fn an_invalid_log_filter_is_logged() {
     let directory = setup::directory();
-    let nobody = ["health", "--admin", "127.0.0.1:1"];
-    let output = in_json(directory.path(), &nobody, Some("inof")).await;
+    let unreachable_args = ["health", "--admin", "127.0.0.1:1"];
+    let output = in_json(directory.path(), &unreachable_args, Some("inof")).await;
     let lines = logged(&output.stderr);
     let (level, message) = &lines[0];
     assert_eq!(level, "WARN");

@@ -101,8 +101,8 @@ async fn assert_opens_intact(left: &str) {
     assert_intact(&gateway, &release.join(left), 0).await;
     gateway.terminate().await.expect("it ends");
     let gateway = Gateway::serve(&release, &[]).await;
-    let again = gateway.queued().await;
-    assert_eq!(again, now, "nothing came in twice, and nothing went");
+    let queued_after = gateway.queued().await;
+    assert_eq!(queued_after, now, "nothing came in twice, and nothing went");
     gateway.terminate().await.expect("it ends");
 }
 

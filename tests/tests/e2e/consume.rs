@@ -44,9 +44,9 @@ pub struct QueueSite {
     queue_name: String,
 }
 
-/// Creates a directory whose configuration has the lines `more` and one source.
-fn configured(more: &str) -> TempDir {
-    let config = setup::head() + more + &setup::orders("acme", "orders", "SECRET");
+/// Creates a directory whose configuration has the lines `extra_config` and one source.
+fn configured(extra_config: &str) -> TempDir {
+    let config = setup::head() + extra_config + &setup::orders("acme", "orders", "SECRET");
     setup::configured(&config)
 }
 
@@ -60,23 +60,23 @@ pub async fn hookgate(directory: &TempDir, arguments: &str) -> (i32, String, Str
 }
 
 impl QueueSite {
-    /// Starts a gateway with the embedded queue, with `more` added to its configuration.
-    pub async fn start(more: &str) -> Self {
-        Self::serve(configured(&format!("{LISTEN}{more}")), &[]).await
+    /// Starts a gateway with the embedded queue, with `extra_config` added to its configuration.
+    pub async fn start(extra_config: &str) -> Self {
+        Self::serve(configured(&format!("{LISTEN}{extra_config}")), &[]).await
     }
 
     /// Starts a gateway after `fill` has created its data directory.
-    pub async fn filled(more: &str, fill: impl AsyncFnOnce(&std::path::Path)) -> Self {
-        let directory = configured(&format!("{LISTEN}{more}"));
+    pub async fn filled(extra_config: &str, fill: impl AsyncFnOnce(&std::path::Path)) -> Self {
+        let directory = configured(&format!("{LISTEN}{extra_config}"));
         fill(&directory.path().join("data")).await;
         Self::serve(directory, &[]).await
     }
 
     /// Starts a gateway whose queue is in the AWS emulator. A message moves to the dead-letter queue after three
     /// receives.
-    pub async fn on_sqs(more: &str) -> Self {
+    pub async fn on_sqs(extra_config: &str) -> Self {
         let aws = Aws::start().unwrap_or_else(|error| panic!("{error}"));
-        Self::in_emulator(Arc::new(aws), "events".into(), more).await
+        Self::in_emulator(Arc::new(aws), "events".into(), extra_config).await
     }
 
     /// Like [`Self::on_sqs`], but creates a queue with a unique name in an emulator that is started only once.
@@ -91,11 +91,11 @@ impl QueueSite {
         .await
     }
 
-    async fn in_emulator(aws: Arc<Aws>, queue_name: String, more: &str) -> Self {
+    async fn in_emulator(aws: Arc<Aws>, queue_name: String, extra_config: &str) -> Self {
         let at = aws.endpoint();
         let directory = configured(&format!(
             "[aws]\nregion = \"eu-central-1\"\nendpoint = \"{at}\"\n\
-             [queue]\nkind = \"sqs\"\nsqs.url = \"{at}/000000000000/{queue_name}.fifo\"\n{more}"
+             [queue]\nkind = \"sqs\"\nsqs.url = \"{at}/000000000000/{queue_name}.fifo\"\n{extra_config}"
         ));
         let (code, _, output) = hookgate(&directory, "dev create-tables").await;
         assert_eq!(code, 0, "{output}");
@@ -106,8 +106,8 @@ impl QueueSite {
         }
     }
 
-    async fn serve(directory: TempDir, more: &[(&str, &str)]) -> Self {
-        let environment = [&ENVIRONMENT, more].concat();
+    async fn serve(directory: TempDir, extra_env: &[(&str, &str)]) -> Self {
+        let environment = [&ENVIRONMENT, extra_env].concat();
         let started = Gateway::start(directory.path(), &environment).await;
         Self {
             directory,

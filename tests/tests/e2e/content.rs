@@ -67,8 +67,8 @@ async fn one_event(gateway: &Gateway, first: &Signed, second: &Signed) {
     let is_new = response.is_success() && !response.duplicate;
     assert!(is_new, "{}: {response:?}", first.target);
     let response = to.send(second).await;
-    let got = (response.status, response.duplicate);
-    assert_eq!(got, (200, true), "{}: {response:?}", second.target);
+    let actual = (response.status, response.duplicate);
+    assert_eq!(actual, (200, true), "{}: {response:?}", second.target);
 }
 
 fn adyen(space: &str) -> Signed {
@@ -216,7 +216,7 @@ fn attempts(source: &str, attempt: u32) -> Signed {
 }
 
 #[tokio::test]
-async fn a_retry_that_counts_itself_is_a_duplicate() {
+async fn a_retry_with_a_changed_attempt_counter_is_a_duplicate() {
     let names = ["stripe", "hubspot", "notion"];
     let presets = ["intercom", "line"];
     let (gateway, _directory) = gateway(&names, &presets).await;

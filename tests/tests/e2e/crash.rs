@@ -47,8 +47,8 @@ struct Totals {
 }
 
 impl Totals {
-    fn count_crash(&mut self, how: &'static str) {
-        *self.crashes.entry(how).or_default() += 1;
+    fn count_crash(&mut self, kind: &'static str) {
+        *self.crashes.entry(kind).or_default() += 1;
     }
 
     fn add(&mut self, other: &Self) {
@@ -56,8 +56,8 @@ impl Totals {
         self.responses += other.responses;
         self.successes += other.successes;
         self.ordered_pairs += other.ordered_pairs;
-        for (how, times) in &other.crashes {
-            *self.crashes.entry(how).or_default() += times;
+        for (kind, times) in &other.crashes {
+            *self.crashes.entry(kind).or_default() += times;
         }
     }
 }
@@ -126,14 +126,14 @@ async fn run_seed(seed: u64) -> Result<Totals, String> {
         format!(
             "seed {seed}: {failure}\n  plan: {:?}\n  its database and log are kept in {}\n  again: \
              CHAOS_FROM={seed} CHAOS_SEEDS=1 make test FILTER='crash:: --nocapture'",
-            Plan::of(seed).crashes,
+            Plan::from_seed(seed).crashes,
             kept.display(),
         )
     })
 }
 
 async fn run(seed: u64, directory: &Path) -> Result<Totals, String> {
-    let plan = Plan::of(seed);
+    let plan = Plan::from_seed(seed);
     setup::configure(directory, &plan.config()).map_err(|error| error.to_string())?;
     let providers = Arc::new(Providers::new(plan));
     let mut totals = Totals::default();
@@ -164,8 +164,8 @@ async fn run_with_crashes(
         let all_done = async { while running.join_next().await.is_some() {} };
         let mut responses = providers.responses.subscribe();
         let target = match &crash {
-            Some(Crash::AfterResponses(more) | Crash::WhileOpening(more, _)) => {
-                *responses.borrow() + more
+            Some(Crash::AfterResponses(count) | Crash::WhileOpening(count, _)) => {
+                *responses.borrow() + count
             }
             _ => usize::MAX,
         };
@@ -218,8 +218,8 @@ async fn kill_while_opening(directory: &Path, after: u64) -> Result<(), String> 
 
 /// Stops or kills the last gateway, if there is one. It may still be killed by a fail point that it had not reached
 /// before.
-async fn finish(life: Option<RunningGateway>, stops: bool) -> Result<(), String> {
-    let Some((gateway, crash)) = life else {
+async fn finish(running: Option<RunningGateway>, stops: bool) -> Result<(), String> {
+    let Some((gateway, crash)) = running else {
         return Ok(());
     };
     let exit = if stops {
@@ -244,7 +244,7 @@ async fn check(
     let events = &providers.plan.events;
     let seen = || -> Vec<_> {
         (0..events.len())
-            .map(|event| providers.seen(event))
+            .map(|event| providers.event_log(event))
             .collect()
     };
     let before = queue(gateway).await?;
@@ -255,7 +255,7 @@ async fn check(
     let mut line = Sender::new(Arc::clone(providers), 0);
     let mut new = 0;
     for (number, event) in events.iter().enumerate() {
-        let queued = before.iter().any(|message| message.is_of(event));
+        let queued = before.iter().any(|message| message.belongs_to(event));
         let response = line.attempt(number).await;
         new += usize::from(!queued);
         if response
@@ -288,5 +288,5 @@ async fn check(
 
 async fn queue(gateway: &Gateway) -> Result<Vec<Message>, String> {
     let events = gateway.events().await.map_err(|error| error.to_string())?;
-    Ok(events.iter().map(Message::of).collect())
+    Ok(events.iter().map(Message::from_event).collect())
 }

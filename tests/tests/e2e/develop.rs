@@ -68,9 +68,9 @@ impl Running {
     }
 }
 
-/// Starts `hookgate record` with the extra arguments `more`. Returns the process and its listen address.
-pub async fn record(directory: &Path, more: &str) -> (Running, SocketAddr) {
-    let line = format!("record --listen 127.0.0.1:0 {more}");
+/// Starts `hookgate record` with the extra arguments `extra_args`. Returns the process and its listen address.
+pub async fn record(directory: &Path, extra_args: &str) -> (Running, SocketAddr) {
+    let line = format!("record --listen 127.0.0.1:0 {extra_args}");
     let (running, ready) = Running::start(directory, line.trim_end()).await;
     let url = ready.split(' ').nth(3).unwrap();
     (running, url.trim_start_matches("http://").parse().unwrap())
@@ -133,13 +133,13 @@ async fn status(to: SocketAddr, signed: &Signed) -> u16 {
 async fn listen_posts_a_sources_new_events_as_the_worker_does_and_leaves_them_in_the_queue() {
     let directory = folder();
     let application = Destination::default();
-    let here = directory.path();
+    let work_dir = directory.path();
     let at = application.listen().await.unwrap();
-    let gateway = Gateway::serve(here, &[]).await;
+    let gateway = Gateway::serve(work_dir, &[]).await;
     assert_eq!(status(gateway.ingress, &charge("evt_0", 0)).await, 202);
     let to = format!("http://localhost:{}/hooks", at.port());
     let (mut listen, _) =
-        Running::start(here, &format!("listen acme/github --body --to {to}")).await;
+        Running::start(work_dir, &format!("listen acme/github --body --to {to}")).await;
     assert!(
         listen
             .line()
@@ -169,14 +169,14 @@ async fn listen_posts_a_sources_new_events_as_the_worker_does_and_leaves_them_in
         gateway.queue.unwrap(),
         other.listen().await.unwrap()
     );
-    fs::write(here.join("worker.toml"), route).unwrap();
-    let _worker = Worker::start(here, &[]).await.unwrap();
+    fs::write(work_dir.join("worker.toml"), route).unwrap();
+    let _worker = Worker::start(work_dir, &[]).await.unwrap();
     until("the worker has posted it", || async { other.calls() == 1 }).await;
     let mut by_worker = other.latest().unwrap().0;
     let mut by_listen = by_listen.0;
-    for own in ["host", "user-agent"] {
-        by_worker.remove(own);
-        by_listen.remove(own);
+    for header_name in ["host", "user-agent"] {
+        by_worker.remove(header_name);
+        by_listen.remove(header_name);
     }
     assert!(by_listen.contains_key("idempotency-key"));
     assert_eq!(by_listen, by_worker);
@@ -220,9 +220,9 @@ async fn listen_waits_for_a_stopped_application_and_continues_after_a_rejection(
 #[tokio::test]
 async fn listen_follows_a_gateway_over_restarts_with_its_data_and_without() {
     let directory = folder();
-    let here = directory.path();
-    let mut gateway = Gateway::serve(here, &[]).await;
-    let (mut listen, _) = Running::start(here, "listen").await;
+    let work_dir = directory.path();
+    let mut gateway = Gateway::serve(work_dir, &[]).await;
+    let (mut listen, _) = Running::start(work_dir, "listen").await;
     for (id, sequence, is_wiped) in [
         ("a", 1, false),
         ("b", 2, true),
@@ -243,9 +243,9 @@ async fn listen_follows_a_gateway_over_restarts_with_its_data_and_without() {
             "the gateway is unreachable: waiting for it"
         );
         if is_wiped {
-            fs::remove_dir_all(here.join("data")).unwrap();
+            fs::remove_dir_all(work_dir.join("data")).unwrap();
         }
-        gateway = Gateway::serve(here, &[]).await;
+        gateway = Gateway::serve(work_dir, &[]).await;
         assert_eq!(listen.line().await, "the gateway is reachable again");
     }
     let Running { mut child, lines } = listen;
@@ -307,9 +307,9 @@ async fn tail_shows_new_data_that_arrived_while_it_waited_for_its_reader() {
 #[tokio::test]
 async fn a_recording_passes_plugin_test_and_is_replayed_byte_for_byte() {
     let directory = folder();
-    let here = directory.path();
-    let gateway = Gateway::serve(here, &[]).await;
-    let (mut recorder, at) = record(here, "").await;
+    let work_dir = directory.path();
+    let gateway = Gateway::serve(work_dir, &[]).await;
+    let (mut recorder, at) = record(work_dir, "").await;
     let mut by_token = Signed::post("acme/token", &[], "{}");
     by_token.target = format!("/in/acme/token/more?key={}", SECRET.replace(' ', "%20"));
     let forged = sign::github("acme/github", "another secret", "forged", "{}");
@@ -321,20 +321,20 @@ async fn a_recording_passes_plugin_test_and_is_replayed_byte_for_byte() {
     ] {
         assert_eq!(status(at, &signed).await, response);
         let line = recorder.line().await;
-        let path = here.join("deliveries").join(file);
+        let path = work_dir.join("deliveries").join(file);
         assert!(line.ends_with(file) && !line.contains("secret"), "{line}");
         assert_eq!(path.metadata().unwrap().permissions().mode() & 0o777, 0o600);
         assert!(!fs::read_to_string(path).unwrap().contains(SECRET));
     }
     let test = |provider: &str| format!("plugin test {provider} --vectors deliveries --explain");
     for (provider, passed) in [("github", 2), ("stripe", 1), ("token", 1)] {
-        let (code, text) = run_cli(here, &test(provider)).await;
+        let (code, text) = run_cli(work_dir, &test(provider)).await;
         assert!(
             code == 0 && text.ends_with(&format!("\n{passed} passed, 0 failed\n")),
             "{text}"
         );
     }
-    let (code, text) = run_cli(here, "replay deliveries").await;
+    let (code, text) = run_cli(work_dir, "replay deliveries").await;
     assert_eq!(
         (code, text.matches("hookgate claims forget").count()),
         (0, 3),
@@ -343,9 +343,9 @@ async fn a_recording_passes_plugin_test_and_is_replayed_byte_for_byte() {
 
     let first = gateway.queued().await;
     gateway.terminate().await.unwrap();
-    fs::remove_dir_all(here.join("data")).unwrap();
-    let gateway = Gateway::serve(here, &[]).await;
-    let (code, text) = run_cli(here, "replay deliveries").await;
+    fs::remove_dir_all(work_dir.join("data")).unwrap();
+    let gateway = Gateway::serve(work_dir, &[]).await;
+    let (code, text) = run_cli(work_dir, "replay deliveries").await;
     assert_eq!(
         (code, text.matches("202 Accepted").count()),
         (0, 3),
@@ -357,17 +357,20 @@ async fn a_recording_passes_plugin_test_and_is_replayed_byte_for_byte() {
         let id = &event["attributes"]["ce-id"];
         [id, &event["body"], &context["headers"], &context["path"]].map(Clone::clone)
     };
-    let again: Vec<_> = gateway.queued().await.iter().map(delivered).collect();
-    assert_eq!(again, first.iter().map(delivered).collect::<Vec<_>>());
+    let queued_after: Vec<_> = gateway.queued().await.iter().map(delivered).collect();
+    assert_eq!(
+        queued_after,
+        first.iter().map(delivered).collect::<Vec<_>>()
+    );
     assert!(
-        again[0][2]
+        queued_after[0][2]
             .to_string()
             .contains(r#"["x-twice","first"],["x-twice","second"]"#)
     );
 
     let in_hex = data_encoding::HEXLOWER.encode(SECRET.as_bytes());
-    fs::write(here.join("secret.key"), in_hex).unwrap();
-    let (code, text) = run_cli(here, &test("github")).await;
+    fs::write(work_dir.join("secret.key"), in_hex).unwrap();
+    let (code, text) = run_cli(work_dir, &test("github")).await;
     assert!(
         code == 1 && text.contains("the signature would match with the key's form \"hex\""),
         "{text}"
@@ -375,10 +378,10 @@ async fn a_recording_passes_plugin_test_and_is_replayed_byte_for_byte() {
 }
 
 #[tokio::test]
-async fn an_old_recording_is_signed_anew_and_a_forged_one_is_not() {
+async fn an_old_recording_is_signed_again_and_a_forged_one_is_not() {
     let directory = folder();
-    let here = directory.path();
-    let (mut recorder, at) = record(here, "").await;
+    let work_dir = directory.path();
+    let (mut recorder, at) = record(work_dir, "").await;
     let response = Connection::to(at).send(&charge("old", 86_400)).await;
     assert!(
         response.status == 503 && response.retry_after.is_some(),
@@ -390,17 +393,17 @@ async fn an_old_recording_is_signed_anew_and_a_forged_one_is_not() {
             .await
             .contains("503 (cannot reach the gateway at")
     );
-    let gateway = Gateway::serve(here, &[]).await;
+    let gateway = Gateway::serve(work_dir, &[]).await;
     let forged = sign::github("acme/github", "another secret", "forged", "{}");
     assert_eq!(status(at, &forged).await, 401);
     assert_eq!(status(at, &push("edited")).await, 202);
-    let edited = here.join("deliveries/000003-acme.github.json");
+    let edited = work_dir.join("deliveries/000003-acme.github.json");
     let text = fs::read_to_string(&edited)
         .unwrap()
         .replace("note", "another field");
     fs::write(edited, format!("\u{feff}{}", text.replace('\n', "\r\n"))).unwrap();
 
-    let (code, text) = run_cli(here, "replay deliveries").await;
+    let (code, text) = run_cli(work_dir, "replay deliveries").await;
     assert_eq!(
         (
             code,
@@ -409,7 +412,7 @@ async fn an_old_recording_is_signed_anew_and_a_forged_one_is_not() {
         (1, 2),
         "{text}"
     );
-    let (code, text) = run_cli(here, "replay deliveries --sign").await;
+    let (code, text) = run_cli(work_dir, "replay deliveries --sign").await;
     assert_eq!(
         (code, text.matches("401 Unauthorized").count()),
         (0, 1),
@@ -425,11 +428,11 @@ async fn an_old_recording_is_signed_anew_and_a_forged_one_is_not() {
 #[tokio::test]
 async fn an_unrecorded_request_is_reported_and_still_forwarded() {
     let directory = folder();
-    let here = directory.path();
-    let gateway = Gateway::serve(here, &[]).await;
-    fs::create_dir(here.join("kept")).unwrap();
-    fs::write(here.join("kept/000041-acme.stripe.json"), "").unwrap();
-    let (mut recorder, at) = record(here, "acme/github --out kept --limit 2").await;
+    let work_dir = directory.path();
+    let gateway = Gateway::serve(work_dir, &[]).await;
+    fs::create_dir(work_dir.join("kept")).unwrap();
+    fs::write(work_dir.join("kept/000041-acme.stripe.json"), "").unwrap();
+    let (mut recorder, at) = record(work_dir, "acme/github --out kept --limit 2").await;
     let large = sign::github("acme/github", SECRET, "large", &"x".repeat(4097));
     for (signed, response, end) in [
         (
@@ -467,7 +470,7 @@ async fn an_unrecorded_request_is_reported_and_still_forwarded() {
             .await
             .ends_with("with `x-name` changed because its value is not UTF-8")
     );
-    let text = fs::read_to_string(here.join("kept/000043-acme.github.json")).unwrap();
+    let text = fs::read_to_string(work_dir.join("kept/000043-acme.github.json")).unwrap();
     assert!(
         text.contains(r#""body": "{}""#) && !text.contains("chunked"),
         "{text}"
@@ -481,7 +484,7 @@ async fn an_unrecorded_request_is_reported_and_still_forwarded() {
     );
     assert_eq!(
         (
-            files::names(&here.join("kept")).len(),
+            files::names(&work_dir.join("kept")).len(),
             gateway.queued().await.len()
         ),
         (3, 3)
@@ -503,7 +506,7 @@ async fn startup_errors_of_listen_and_record_have_hints() {
     let directory = folder();
     let gateway = Gateway::serve(directory.path(), &[]).await;
     let round = gateway.ingress;
-    let taken = gateway.admin;
+    let occupied = gateway.admin;
     for (line, words) in [
         ("listen acme/githb", "hint: did you mean `acme/github`?"),
         (
@@ -517,7 +520,7 @@ async fn startup_errors_of_listen_and_record_have_hints() {
             &format!("record --listen {round}"),
             "would be forwarded in a loop",
         ),
-        (&format!("record --listen {taken}"), "another `--listen`"),
+        (&format!("record --listen {occupied}"), "another `--listen`"),
         (
             "record --listen 127.0.0.1:0 --out secret.key/a",
             "choose another directory with `--out`",
@@ -531,10 +534,10 @@ async fn startup_errors_of_listen_and_record_have_hints() {
 #[tokio::test]
 async fn files_that_cannot_be_replayed_or_tested_are_named_and_nothing_is_sent() {
     let directory = folder();
-    let here = directory.path();
-    let _gateway = Gateway::serve(here, &[]).await;
-    fs::create_dir(here.join("empty")).unwrap();
-    fs::write(here.join("wide.json"), b"\xff\xfe[\0]\0").unwrap();
+    let work_dir = directory.path();
+    let _gateway = Gateway::serve(work_dir, &[]).await;
+    fs::create_dir(work_dir.join("empty")).unwrap();
+    fs::write(work_dir.join("wide.json"), b"\xff\xfe[\0]\0").unwrap();
     for (name, target) in [
         ("published.json", None),
         ("elsewhere.json", Some("http://example.test/in/acme/github")),
@@ -544,7 +547,7 @@ async fn files_that_cannot_be_replayed_or_tested_are_named_and_nothing_is_sent()
         let vectors = serde_json::json!([
             {"provider": "github", "scheme": "github", "expect": "valid", "hookgate_target": target}
         ]);
-        fs::write(here.join(name), vectors.to_string()).unwrap();
+        fs::write(work_dir.join(name), vectors.to_string()).unwrap();
     }
     for (line, words) in [
         ("replay empty", "empty contains no .json files"),
@@ -569,6 +572,6 @@ async fn files_that_cannot_be_replayed_or_tested_are_named_and_nothing_is_sent()
             "secrets of their source in `--config`",
         ),
     ] {
-        assert_rejected(here, line, words).await;
+        assert_rejected(work_dir, line, words).await;
     }
 }

@@ -156,7 +156,7 @@ async fn idle_connections_do_not_delay_shutdown() {
 }
 
 #[tokio::test]
-async fn a_second_signal_ends_it_at_once_and_loses_nothing() {
+async fn a_second_signal_stops_the_gateway_immediately_and_loses_nothing() {
     let (directory, mut gateway) = gateway("1h").await;
     let mut connection = Connection::to(gateway.ingress);
     connection.assert_status(&order("before"), 202).await;

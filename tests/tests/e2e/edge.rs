@@ -87,7 +87,7 @@ async fn start_server(line: &str, address: SocketAddr) -> Process {
     assert!(
         started,
         "{line}: {:?}\nhint: `make backends` installs it",
-        process.said()
+        process.output_lines()
     );
     process
 }
@@ -101,8 +101,8 @@ async fn connect(host: u8, to: SocketAddr) -> TcpStream {
     stream
 }
 
-fn serialize(event: &Signed, more: &[(&str, &str)]) -> Vec<u8> {
-    let mut headers = more.to_vec();
+fn serialize(event: &Signed, extra_headers: &[(&str, &str)]) -> Vec<u8> {
+    let mut headers = extra_headers.to_vec();
     for (name, value) in &event.headers {
         headers.push((name.as_str(), value.as_str()));
     }

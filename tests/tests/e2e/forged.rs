@@ -24,22 +24,27 @@ fn site() -> Site {
 }
 
 /// Adds a source that is named like its plugin, with [`KEY`] as its secret.
-fn with(site: Site, plugin: &str, lines: &str) -> Site {
+fn with_source(site: Site, plugin: &str, lines: &str) -> Site {
     let lines = format!("public_url = \"{URL}/{plugin}\"\n{lines}");
     site.source(plugin, plugin, &[("secret", KEY.as_bytes())], &lines)
 }
 
 /// Sends the forged deliveries, each of which must be rejected with `status`. Then sends the genuine ones, each of
 /// which must be a new event.
-async fn only_genuine_ones(gateway: &Gateway, status: u16, forged: &[Signed], genuine: &[Signed]) {
-    let mut taken = Vec::new();
+async fn assert_only_genuine_accepted(
+    gateway: &Gateway,
+    status: u16,
+    forged: &[Signed],
+    genuine: &[Signed],
+) {
+    let mut accepted = Vec::new();
     for forged in forged {
         let response = gateway.send(forged).await;
         if response.status != status {
-            taken.push(format!("{forged:?}: {response:?}"));
+            accepted.push(format!("{forged:?}: {response:?}"));
         }
     }
-    assert!(taken.is_empty(), "{taken:#?}");
+    assert!(accepted.is_empty(), "{accepted:#?}");
     for genuine in genuine {
         let response = gateway.send(genuine).await;
         let is_new = response.is_success() && !response.duplicate;
@@ -59,10 +64,10 @@ async fn handshake_reply(gateway: &Gateway, handshake: Signed, pointer: &str) ->
 /// Four providers sign only the body, and also expect a challenge to be answered with its signature. A challenge that
 /// an attacker gets signed this way must never be accepted as an event body.
 #[tokio::test]
-async fn an_response_to_a_handshake_signs_no_event() {
+async fn a_handshake_response_cannot_be_used_to_sign_an_event() {
     // A value that is a valid challenge for all four providers. It is also valid base64 text, as a Braintree body must
     // be.
-    const CHOSEN: &str = "a00aa00aa00aa00aa00a";
+    const CHOSEN_TEXT: &str = "a00aa00aa00aa00aa00a";
     let providers = [
         ("x-twitter", ""),
         ("smartcar", ""),
@@ -70,7 +75,7 @@ async fn an_response_to_a_handshake_signs_no_event() {
         ("braintree", "options.public_key = \"pk\"\n"),
     ];
     let site = providers.iter().fold(site(), |site, (plugin, lines)| {
-        with(site, plugin, &format!("sign_challenges = true\n{lines}"))
+        with_source(site, plugin, &format!("sign_challenges = true\n{lines}"))
     });
     let gateway = site.serve().await;
     let mut forged = Vec::new();
@@ -78,32 +83,36 @@ async fn an_response_to_a_handshake_signs_no_event() {
         forged.push(Signed::post(&format!("acme/{plugin}"), &[header], body));
     };
 
-    let token = Signed::get(&format!("acme/x-twitter?crc_token={CHOSEN}"), &[]);
+    let token = Signed::get(&format!("acme/x-twitter?crc_token={CHOSEN_TEXT}"), &[]);
     let signature = handshake_reply(&gateway, token, "/response_token").await;
     assert!(signature.starts_with("sha256="), "{signature:?}");
     forge(
         "x-twitter",
         ("x-twitter-webhooks-signature", &signature),
-        CHOSEN.into(),
+        CHOSEN_TEXT.into(),
     );
 
-    let body = json!({"eventType": "VERIFY", "data": {"challenge": CHOSEN}}).to_string();
+    let body = json!({"eventType": "VERIFY", "data": {"challenge": CHOSEN_TEXT}}).to_string();
     let challenge = Signed::post("acme/smartcar", &[JSON], body);
     let signature = handshake_reply(&gateway, challenge, "/challenge").await;
     assert_eq!(signature.len(), 64, "{signature:?}");
-    forge("smartcar", ("sc-signature", &signature), CHOSEN.into());
+    forge("smartcar", ("sc-signature", &signature), CHOSEN_TEXT.into());
 
     // LinkedIn signs a fixed prefix followed by the body, and an attacker could put that prefix in a challenge.
     let challenge = Signed::get(
-        &format!("acme/linkedin?challengeCode=hmacsha256%3D{CHOSEN}"),
+        &format!("acme/linkedin?challengeCode=hmacsha256%3D{CHOSEN_TEXT}"),
         &[],
     );
     let signature = handshake_reply(&gateway, challenge, "/challengeResponse").await;
-    forge("linkedin", ("x-li-signature", &signature), CHOSEN.into());
+    forge(
+        "linkedin",
+        ("x-li-signature", &signature),
+        CHOSEN_TEXT.into(),
+    );
 
     let response = gateway
         .send(&Signed::get(
-            &format!("acme/braintree?bt_challenge={CHOSEN}"),
+            &format!("acme/braintree?bt_challenge={CHOSEN_TEXT}"),
             &[],
         ))
         .await;
@@ -112,7 +121,7 @@ async fn an_response_to_a_handshake_signs_no_event() {
     forge(
         "braintree",
         FORM,
-        format!("bt_signature={pair}&bt_payload={CHOSEN}"),
+        format!("bt_signature={pair}&bt_payload={CHOSEN_TEXT}"),
     );
 
     let body = r#"{"for_user_id":"1"}"#;
@@ -122,7 +131,7 @@ async fn an_response_to_a_handshake_signs_no_event() {
     );
     let genuine = [("x-twitter-webhooks-signature", signature.as_str())];
     let genuine = Signed::post("acme/x-twitter", &genuine, body);
-    only_genuine_ones(&gateway, 401, &forged, &[genuine]).await;
+    assert_only_genuine_accepted(&gateway, 401, &forged, &[genuine]).await;
     gateway.terminate().await.unwrap();
 }
 
@@ -130,7 +139,7 @@ async fn an_response_to_a_handshake_signs_no_event() {
 /// events.
 #[tokio::test]
 async fn a_flood_of_handshakes_gets_a_retry_response_and_events_pass() {
-    let gateway = with(site(), "slack", "").serve().await;
+    let gateway = with_source(site(), "slack", "").serve().await;
     let body = r#"{"type":"url_verification","challenge":"c"}"#;
     let signed = |body: &str| {
         let at = sign::timestamp();
@@ -159,8 +168,8 @@ async fn a_flood_of_handshakes_gets_a_retry_response_and_events_pass() {
 /// Splits signed bytes at a different place to form another event, by moving the start of the body into a header or the
 /// end of a header into the body.
 #[tokio::test]
-async fn signed_bytes_that_are_cut_elsewhere_are_no_event() {
-    let site = with(with(site(), "oura", ""), "plivo", "");
+async fn signed_bytes_with_shifted_field_boundaries_are_rejected() {
+    let site = with_source(with_source(site(), "oura", ""), "plivo", "");
     let gateway = site.serve().await;
     let at = sign::timestamp();
     let body = r#"{"event_type":"sleep","object_id":"1","text":"x"}"#;
@@ -187,7 +196,7 @@ async fn signed_bytes_that_are_cut_elsewhere_are_no_event() {
     };
     let rounded = plivo("0050.7", "CallUUID=c1&Rate=0");
     let genuine = [oura(&at, body), plivo("7", "CallUUID=c1&Rate=0.0050")];
-    only_genuine_ones(&gateway, 400, &[longer, shorter, rounded], &genuine).await;
+    assert_only_genuine_accepted(&gateway, 400, &[longer, shorter, rounded], &genuine).await;
     gateway.terminate().await.unwrap();
 }
 
@@ -196,7 +205,7 @@ async fn signed_bytes_that_are_cut_elsewhere_are_no_event() {
 async fn an_older_signature_is_accepted_only_if_configured() {
     let old = "[tenants.acme.sources.old]\nplugin = \"hubspot\"\nsecrets.secret = [\"file:hubspot.secret.0.key\"]\n\
                public_url = \"https://hooks.example/in/acme/hubspot\"\noptions.older_signatures = \"true\"\n";
-    let site = with(with(site(), "plivo", ""), "hubspot", old);
+    let site = with_source(with_source(site(), "plivo", ""), "hubspot", old);
     let gateway = site.serve().await;
     // This signature does not cover the body, so once captured it is valid for any body.
     let signature = hmac_sha256_base64(KEY.as_bytes(), &[format!("{URL}/plivo7").as_bytes()]);
@@ -216,7 +225,7 @@ async fn an_older_signature_is_accepted_only_if_configured() {
     ];
     let hubspot = |source: &str| Signed::post(&format!("acme/{source}"), &headers, body);
     let forged = [plivo, hubspot("hubspot")];
-    only_genuine_ones(&gateway, 401, &forged, &[hubspot("old")]).await;
+    assert_only_genuine_accepted(&gateway, 401, &forged, &[hubspot("old")]).await;
     gateway.terminate().await.unwrap();
 }
 
@@ -261,7 +270,7 @@ async fn an_unsigned_id_beside_a_signed_one_makes_no_second_event() {
 /// A GitLab webhook that has both a token and a signing key sends both. An attacker who has seen the token only needs
 /// to omit the signature.
 #[tokio::test]
-async fn a_gitlab_source_that_accepts_the_weaker_proof_beside_the_stronger_is_warned_of() {
+async fn a_gitlab_source_that_accepts_both_tokens_and_signatures_causes_a_warning() {
     let both: [(&str, &[u8]); 2] = [
         ("secret", KEY.as_bytes()),
         ("signing_token", KEY.as_bytes()),
@@ -283,7 +292,7 @@ async fn a_gitlab_source_that_accepts_the_weaker_proof_beside_the_stronger_is_wa
 
 /// A token is all that is needed to forge a delivery, so it must not be visible to readers of the queue.
 #[tokio::test]
-async fn a_token_is_in_no_message_wherever_the_delivery_carried_it() {
+async fn a_token_never_reaches_the_message_from_any_part_of_the_delivery() {
     let token = "t0ken/of+the tests&0123456789";
     let positions = [
         (
@@ -362,7 +371,7 @@ async fn a_token_is_in_no_message_wherever_the_delivery_carried_it() {
 #[tokio::test]
 async fn a_token_with_an_unknown_critical_extension_is_rejected() {
     let options = "options.token = \"header:X-Plain\"\noptions.algorithms = \"HS256\"\noptions.id = \"claim:/jti\"\n";
-    let gateway = with(site(), "jwt", options).serve().await;
+    let gateway = with_source(site(), "jwt", options).serve().await;
     let token = |header: &Value, id: &str| {
         let claims = json!({"jti": id, "exp": SystemClock.wall_ms() / 1000 + 60});
         let parts = [header.to_string(), claims.to_string()];
@@ -379,7 +388,7 @@ async fn a_token_with_an_unknown_critical_extension_is_rejected() {
     };
     let critical = json!({"alg": "HS256", "crit": ["until"], "until": 1});
     let forged = [token(&critical, "1"), token(&json!({"alg": "none"}), "2")];
-    only_genuine_ones(
+    assert_only_genuine_accepted(
         &gateway,
         401,
         &forged,

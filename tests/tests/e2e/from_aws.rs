@@ -62,7 +62,7 @@ async fn recovers(gateway: &Gateway) {
 }
 
 #[tokio::test]
-async fn half_an_object_is_accepted_neither_while_serving_nor_at_a_restart() {
+async fn a_partial_object_is_rejected_while_serving_and_at_a_restart() {
     let aws = Account::new().await;
     let one = config(&["env:SECRET"]);
     let two = config(&["env:SECRET"; 2]);
@@ -71,7 +71,7 @@ async fn half_an_object_is_accepted_neither_while_serving_nor_at_a_restart() {
     assert_eq!(status(&gateway, 1, OLD).await, 404);
     aws.upload(&two).await;
     until_accepts(&gateway, 1, OLD).await;
-    for (half, why) in [
+    for (half, reason) in [
         (&two[..two.len() - 5], "invalid TOML"),
         (&two[..two.rfind("secrets.").unwrap()], "/t1/orders: "),
         (&config(&[]), "no sources any more"),
@@ -79,12 +79,12 @@ async fn half_an_object_is_accepted_neither_while_serving_nor_at_a_restart() {
         ("", "hookgate.toml: error: the S3 object is empty"),
     ] {
         aws.upload(half).await;
-        assert!(aws.reports(&gateway, "refused_change", why).await);
-        assert_eq!(status(&gateway, 1, OLD).await, 202, "{why}");
+        assert!(aws.reports(&gateway, "refused_change", reason).await);
+        assert_eq!(status(&gateway, 1, OLD).await, 202, "{reason}");
         gateway.kill().await.unwrap();
         gateway = aws.serve().await;
-        assert!(aws.reports(&gateway, "refused_change", why).await);
-        assert_eq!(status(&gateway, 1, OLD).await, 202, "restarted: {why}");
+        assert!(aws.reports(&gateway, "refused_change", reason).await);
+        assert_eq!(status(&gateway, 1, OLD).await, 202, "restarted: {reason}");
     }
     aws.upload(&format!("# begin\n{}# end\n", config(&[])))
         .await;
@@ -108,7 +108,7 @@ async fn the_last_good_object_serves_while_s3_is_unavailable_or_slow() {
     );
     aws.proxy.set(Plan::script([
         Fault::CutBefore,
-        Fault::Answer(whole.into()),
+        Fault::Respond(whole.into()),
     ]));
     // The gateway also runs in a different region than the bucket.
     let mut command = aws.command("serve");
@@ -121,14 +121,14 @@ async fn the_last_good_object_serves_while_s3_is_unavailable_or_slow() {
     .await;
     recovers(&gateway).await;
     aws.delete_object().await;
-    for (fault, why) in [
+    for (fault, reason) in [
         (Fault::None, "there is no such object"),
         (Fault::Blackhole, "did not respond within 5s"),
         (Fault::CutBefore, "is unreachable"),
     ] {
         aws.proxy.set(Plan::always(fault));
-        assert!(aws.reports(&gateway, "troubles", why).await);
-        assert_eq!(status(&gateway, 0, OLD).await, 202, "{why}");
+        assert!(aws.reports(&gateway, "troubles", reason).await);
+        assert_eq!(status(&gateway, 0, OLD).await, 202, "{reason}");
     }
     gateway.kill().await.unwrap();
     let gateway = aws.serve().await;
@@ -142,15 +142,15 @@ async fn the_last_good_object_serves_while_s3_is_unavailable_or_slow() {
 
     gateway.kill().await.unwrap();
     let mut command = aws.command("serve");
-    let in_the_way = aws.directory.path().join("file");
-    std::fs::write(&in_the_way, "").unwrap();
+    let blocking_file = aws.directory.path().join("file");
+    std::fs::write(&blocking_file, "").unwrap();
     command.env("HOOKGATE_CONFIG_CACHE", "file/copies");
     let gateway = Gateway::launch(command, aws.directory.path()).await;
     assert!(
         aws.reports(&gateway, "troubles", "set HOOKGATE_CONFIG_CACHE")
             .await
     );
-    std::fs::remove_file(in_the_way).unwrap();
+    std::fs::remove_file(blocking_file).unwrap();
     recovers(&gateway).await;
 }
 
@@ -176,13 +176,14 @@ async fn secrets_come_from_another_region_only_after_a_restart() {
 #[tokio::test]
 async fn a_broken_secret_keeps_its_last_value_and_blocks_no_other_rotation() {
     let aws = Account::new().await;
-    let of = |value: &str| json!({ "Name": "a", "SecretId": "a", "SecretString": json!({ "k": value }).to_string() });
-    aws.secrets_manager("CreateSecret", of(OLD)).await;
+    let secret_input = |value: &str| json!({ "Name": "a", "SecretId": "a", "SecretString": json!({ "k": value }).to_string() });
+    aws.secrets_manager("CreateSecret", secret_input(OLD)).await;
     aws.put_parameter("/b", OLD).await;
     aws.upload(&config(&["secretsmanager:a#k", "ssm:/b"])).await;
     let gateway = aws.serve().await;
     assert_eq!(status(&gateway, 0, OLD).await, 202);
-    aws.secrets_manager("PutSecretValue", of(NEW)).await;
+    aws.secrets_manager("PutSecretValue", secret_input(NEW))
+        .await;
     until_accepts(&gateway, 0, NEW).await;
     assert_eq!(status(&gateway, 0, OLD).await, 401);
 
@@ -197,8 +198,12 @@ async fn a_broken_secret_keeps_its_last_value_and_blocks_no_other_rotation() {
         .await
     );
     let put = "PutSecretValue";
-    for (operation, input, why) in [
-        (put, of("hush"), "/t0/orders cannot use its new secret"),
+    for (operation, input, reason) in [
+        (
+            put,
+            secret_input("hush"),
+            "/t0/orders cannot use its new secret",
+        ),
         (
             put,
             json!({ "SecretId": "a", "SecretBinary": "/wA=" }),
@@ -216,15 +221,15 @@ async fn a_broken_secret_keeps_its_last_value_and_blocks_no_other_rotation() {
         ),
     ] {
         aws.secrets_manager(operation, input).await;
-        assert!(aws.reports(&gateway, "troubles", why).await);
+        assert!(aws.reports(&gateway, "troubles", reason).await);
         let rotated = format!("{NEW}{}", fastrand::u64(..));
         aws.put_parameter("/b", &rotated).await;
         until_accepts(&gateway, 1, &rotated).await;
-        assert_eq!(status(&gateway, 0, NEW).await, 202, "{why}");
+        assert_eq!(status(&gateway, 0, NEW).await, 202, "{reason}");
     }
     aws.secrets_manager("RestoreSecret", json!({ "SecretId": "a" }))
         .await;
-    aws.secrets_manager(put, of(OLD)).await;
+    aws.secrets_manager(put, secret_input(OLD)).await;
     aws.put_parameter("/c", OLD).await;
     until_accepts(&gateway, 2, OLD).await;
     recovers(&gateway).await;
@@ -239,8 +244,9 @@ async fn a_gateway_is_not_ready_before_it_has_its_secrets_and_stays_ready_after(
     let aws = Account::new().await;
     aws.put_parameter("/a", OLD).await;
     aws.upload(&config(&["ssm:/a", "ssm:/missing"])).await;
-    let denied = Plan::always(Fault::aws(400, "AccessDeniedException")).on("GetParameters");
-    aws.proxy.set(denied.on("GetParameter"));
+    let denied =
+        Plan::always(Fault::aws(400, "AccessDeniedException")).for_operation("GetParameters");
+    aws.proxy.set(denied.for_operation("GetParameter"));
     aws.expect(
         "check",
         78,
@@ -266,7 +272,7 @@ async fn a_gateway_is_not_ready_before_it_has_its_secrets_and_stays_ready_after(
             .await
     );
     aws.proxy
-        .set(Plan::always(Fault::aws(400, "ThrottlingException")).on("GetParameters"));
+        .set(Plan::always(Fault::aws(400, "ThrottlingException")).for_operation("GetParameters"));
     assert!(
         aws.reports(&gateway, "troubles", "ssm:/missing: Throttling")
             .await
@@ -285,8 +291,8 @@ async fn a_gateway_is_ready_without_the_secret_of_its_history_and_records_once_i
         aws.upload(&(config(&["env:SECRET"]) + history)).await;
         aws.proxy.set(
             Plan::always(Fault::aws(400, error))
-                .on("GetParameters")
-                .on("GetParameter"),
+                .for_operation("GetParameters")
+                .for_operation("GetParameter"),
         );
         let gateway = aws.serve().await;
         assert!(aws.reports(&gateway, "troubles", "ssm:/database").await);
@@ -304,7 +310,7 @@ async fn a_gateway_is_ready_without_the_secret_of_its_history_and_records_once_i
 }
 
 #[tokio::test]
-async fn parameters_are_read_by_tens_and_at_a_hangup_and_health_needs_no_aws() {
+async fn parameters_are_read_in_batches_of_ten_and_on_sighup_and_health_needs_no_aws() {
     let aws = Account::new().await;
     let references: Vec<_> = (0..25).map(|n| format!("ssm:/p/{n}")).collect();
     for reference in &references {

@@ -14,10 +14,10 @@ use crate::setup;
 const TOKEN: &str = "a-token-of-the-tests-0123456789";
 
 /// The id of a non-root user, for checking that only root has access.
-const NOBODY: u32 = 65534;
+const NOBODY_UID: u32 = 65534;
 
 #[tokio::test]
-async fn a_gateway_leaves_no_core_and_its_memory_is_roots_alone() {
+async fn a_gateway_dumps_no_core_and_only_root_can_read_its_memory() {
     let at = setup::configured(&setup::head());
     let gateway = Gateway::serve(at.path(), &[]).await;
     let (limits, _) = gateway.proc_file("limits").unwrap();
@@ -30,7 +30,7 @@ async fn a_gateway_leaves_no_core_and_its_memory_is_roots_alone() {
     // The `/proc` files of a non-dumpable process are unreadable even for its own user. Root can read them anyway, so
     // test with another user in that case.
     if rustix::process::geteuid().is_root() {
-        return not_even_its_own_user();
+        return check_as_unprivileged_user();
     }
     let (environ, owner) = match gateway.proc_file("environ") {
         Ok(found) => found,
@@ -41,7 +41,7 @@ async fn a_gateway_leaves_no_core_and_its_memory_is_roots_alone() {
 }
 
 /// The variant of the test for running as root. It starts the gateway as an unprivileged user.
-fn not_even_its_own_user() {
+fn check_as_unprivileged_user() {
     let at = setup::configured(&(setup::head() + "watch = \"0s\"\n"));
     // That user has no access to the shared plugin cache and needs its own directory.
     let text = fs::read_to_string(at.path().join("hookgate.toml")).unwrap();
@@ -54,7 +54,8 @@ fn not_even_its_own_user() {
     fs::create_dir(at.path().join("plugins")).unwrap();
     let binary = at.path().join("hookgate");
     fs::copy(gateway::built("hookgate"), &binary).unwrap();
-    let chown = |path: &std::path::Path| std::os::unix::fs::chown(path, Some(NOBODY), Some(NOBODY));
+    let chown =
+        |path: &std::path::Path| std::os::unix::fs::chown(path, Some(NOBODY_UID), Some(NOBODY_UID));
     chown(at.path()).unwrap();
     for entry in fs::read_dir(at.path()).unwrap() {
         chown(&entry.unwrap().path()).unwrap();
@@ -62,8 +63,8 @@ fn not_even_its_own_user() {
     let mut child = Plain::new(&binary)
         .args(["serve", "--config", "hookgate.toml"])
         .current_dir(at.path())
-        .uid(NOBODY)
-        .gid(NOBODY)
+        .uid(NOBODY_UID)
+        .gid(NOBODY_UID)
         .stdout(std::process::Stdio::piped())
         .stderr(std::process::Stdio::null())
         .spawn()
@@ -99,14 +100,14 @@ async fn commands_send_the_token_and_are_denied_without_it() {
     assert_eq!(code, Some(1), "{printed}");
     assert_contains(&printed, "401");
     assert_contains(&printed, "`admin.token`");
-    let with = ["--admin", &admin, "--admin-token", "file:token"];
-    let (code, printed) = run(&[&["events", "list"], &with[..]].concat()).await;
+    let token_args = ["--admin", &admin, "--admin-token", "file:token"];
+    let (code, printed) = run(&[&["events", "list"], &token_args[..]].concat()).await;
     assert_eq!(
         (code, printed.trim_end().ends_with("0 events")),
         (Some(0), true),
         "{printed}"
     );
-    let (code, printed) = run(&[&["health"], &with[..]].concat()).await;
+    let (code, printed) = run(&[&["health"], &token_args[..]].concat()).await;
     assert_eq!(code, Some(0), "{printed}");
     let (code, printed) = run(&["events", "list", "--admin", &admin, "--admin-token", TOKEN]).await;
     assert_eq!(code, Some(1), "{printed}");
@@ -129,7 +130,7 @@ async fn commands_send_the_token_and_are_denied_without_it() {
 /// An attacker can send a handshake with a secret of their choice. If an operator copied that secret from the log, the
 /// attacker could forge deliveries.
 #[tokio::test]
-async fn a_secret_of_a_handshake_is_in_the_log_only_where_the_called_url_proves_it() {
+async fn a_handshake_secret_is_logged_only_if_the_url_authenticates_the_request() {
     const PROOF: &str = "4f9c1e7a2b6d8350";
     let source = |name: &str| {
         format!(

@@ -97,12 +97,18 @@ async fn a_client_that_opens_and_resets_streams_rapidly_is_cut_off_and_others_ar
         assert!(sent < STREAMS, "it was let do all that it wanted");
         if let Some((last, code)) = output.iter().find_map(Frame::goaway) {
             assert_eq!(code, frames::ENHANCE_YOUR_CALM, "in round {round}");
-            let begun = last.div_ceil(2);
-            assert!(begun < 1000, "{begun} streams of one connection were begun");
+            let opened = last.div_ceil(2);
+            assert!(
+                opened < 1000,
+                "{opened} streams of one connection were begun"
+            );
         }
     }
-    let more = gateway.memory().expect("its memory").saturating_sub(before);
-    assert!(more < 32 * MIB, "{more} bytes more than before");
+    let memory_growth = gateway.memory().expect("its memory").saturating_sub(before);
+    assert!(
+        memory_growth < 32 * MIB,
+        "{memory_growth} bytes more than before"
+    );
 }
 
 #[tokio::test]
@@ -118,16 +124,16 @@ async fn streams_that_are_reset_once_they_are_read_leave_nothing_behind() {
         .expect("the gateway reads");
     // The bytes received for each request: its path, its one header and one byte of its body, regardless of the
     // declared length.
-    let each = "/in/acme/orders".len() + "content-length".len() + "60000".len() + 1;
-    let each = i64::try_from(each).expect("a small number");
+    let bytes_per_stream = "/in/acme/orders".len() + "content-length".len() + "60000".len() + 1;
+    let bytes_per_stream = i64::try_from(bytes_per_stream).expect("a small number");
     for round in 0..50 {
         // Stay below the limit on concurrent streams.
         let streams = (100 * round..100 * (round + 1)).map(|n| 2 * n + 1);
-        let begun = streams
+        let opened = streams
             .clone()
             .flat_map(|n| frames::upload(n, "/in/acme/orders", 60_000));
         for (bytes, condition) in [
-            (begun.collect::<Vec<_>>(), 100 * each),
+            (opened.collect::<Vec<_>>(), 100 * bytes_per_stream),
             (streams.flat_map(frames::reset).collect(), 0),
         ] {
             stream
@@ -141,8 +147,11 @@ async fn streams_that_are_reset_once_they_are_read_leave_nothing_behind() {
             .await;
         }
     }
-    let more = gateway.memory().expect("its memory").saturating_sub(before);
-    assert!(more < 32 * MIB, "{more} bytes more than before");
+    let memory_growth = gateway.memory().expect("its memory").saturating_sub(before);
+    assert!(
+        memory_growth < 32 * MIB,
+        "{memory_growth} bytes more than before"
+    );
     assert_eq!(status(&gateway, "good").await, 202);
 }
 
@@ -216,8 +225,8 @@ async fn open_slow(gateway: &Gateway, kind: SlowClient) -> impl Future<Output = 
     async move {
         let (mut from, mut to) = stream.split();
         let sending = async {
-            if let Some(more) = kind.next_bytes() {
-                while to.write_all(&more).await.is_ok() {}
+            if let Some(bytes) = kind.next_bytes() {
+                while to.write_all(&bytes).await.is_ok() {}
             }
             std::future::pending::<()>().await;
         };
@@ -243,7 +252,7 @@ fn raise_file_limit() {
 
 #[tokio::test]
 async fn a_thousand_slow_and_endless_connections_cost_little_and_keep_nobody_out() {
-    const EACH: usize = 200;
+    const CONNECTIONS_PER_KIND: usize = 200;
     raise_file_limit();
     let server = "max_body = \"64KiB\"\nmemory_budget = \"8MiB\"\nheader_timeout = \"3s\"\nidle_timeout = \"3s\"\nbody_timeout = \"3s\"";
     let (_directory, gateway) = gateway(server).await;
@@ -253,7 +262,7 @@ async fn a_thousand_slow_and_endless_connections_cost_little_and_keep_nobody_out
     let (endless, slow): (Vec<SlowClient>, _) = SLOW_CLIENTS
         .into_iter()
         .partition(|kind| kind.next_bytes().is_some());
-    for kind in slow.repeat(EACH) {
+    for kind in slow.repeat(CONNECTIONS_PER_KIND) {
         let closed = open_slow(&gateway, kind).await;
         queued.spawn(async move { (kind, timeout(DEADLINE, closed).await) });
     }
@@ -264,21 +273,21 @@ async fn a_thousand_slow_and_endless_connections_cost_little_and_keep_nobody_out
             .metric("hookgate_connections")
             .await
             .unwrap_or_default();
-        usize::try_from(open).is_ok_and(|open| open >= slow.len() * EACH)
+        usize::try_from(open).is_ok_and(|open| open >= slow.len() * CONNECTIONS_PER_KIND)
     })
     .await;
     // Allow for the body memory budget plus 32 KiB per connection.
-    let bound = 8 * MIB + SLOW_CLIENTS.len() * EACH * (32 << 10);
+    let bound = 8 * MIB + SLOW_CLIENTS.len() * CONNECTIONS_PER_KIND * (32 << 10);
     let others_are_served = async |when: &str| {
         assert_eq!(status(&gateway, when).await, 202);
-        let more = gateway.memory().expect("its memory").saturating_sub(before);
+        let memory_growth = gateway.memory().expect("its memory").saturating_sub(before);
         assert!(
-            more < bound,
-            "{when}: {more} bytes more than before; {bound} are the bound"
+            memory_growth < bound,
+            "{when}: {memory_growth} bytes more than before; {bound} are the bound"
         );
     };
     others_are_served("slow").await;
-    for kind in endless.repeat(EACH) {
+    for kind in endless.repeat(CONNECTIONS_PER_KIND) {
         let closed = open_slow(&gateway, kind).await;
         queued.spawn(async move { (kind, timeout(DEADLINE, closed).await) });
     }
@@ -317,11 +326,11 @@ async fn ten_thousand_idle_connections_are_cheap_and_are_evicted_for_new_ones() 
     let (_directory, gateway) = gateway("").await;
     let before = gateway.memory().expect("its memory");
     let open = idle(&gateway, MAX_CONNECTIONS + 200).await;
-    let more = gateway.memory().expect("its memory").saturating_sub(before);
+    let memory_growth = gateway.memory().expect("its memory").saturating_sub(before);
     assert_eq!(status(&gateway, "more").await, 202);
     assert!(
-        more < MAX_CONNECTIONS * (32 << 10),
-        "{more} bytes more than before"
+        memory_growth < MAX_CONNECTIONS * (32 << 10),
+        "{memory_growth} bytes more than before"
     );
     drop(open);
 }

@@ -39,8 +39,8 @@ async fn gateway(source: &str, public_key: &str) -> (Gateway, tempfile::TempDir)
     let config = setup::head() + "\n[tenants.acme.sources.jose]\nplugin = \"jwt\"\n" + source;
     let directory = setup::configured(&config);
     let plugin = setup::plugin("jwt");
-    let beside = directory.path().join("plugins/jwt.wasm");
-    std::os::unix::fs::symlink(plugin, beside).unwrap();
+    let plugin_path = directory.path().join("plugins/jwt.wasm");
+    std::os::unix::fs::symlink(plugin, plugin_path).unwrap();
     let started = Gateway::start(directory.path(), &[("KEY", public_key)]).await;
     (started.unwrap(), directory)
 }
@@ -126,7 +126,7 @@ impl Chain {
 }
 
 #[tokio::test]
-async fn a_signature_that_brings_its_certificates_counts_under_the_pinned_root_alone() {
+async fn a_signature_with_a_certificate_chain_verifies_only_under_the_pinned_root() {
     let ours = Chain::new();
     let other = Chain::new();
     let source = format!(
@@ -136,7 +136,8 @@ async fn a_signature_that_brings_its_certificates_counts_under_the_pinned_root_a
         ours.pin()
     );
     let (gateway, _directory) = gateway(&source, "").await;
-    let claims = |id: &str, of: &str| json!({"uuid": id, of: {"bundle": "com.acme"}}).to_string();
+    let claims =
+        |id: &str, member: &str| json!({"uuid": id, member: {"bundle": "com.acme"}}).to_string();
     let body = |token: &str| json!({ "signedPayload": token }).to_string();
     let delivery = |body: String| Signed::post("acme/jose", &[JSON], body);
     let first = ours.token(1, &claims("e1", "data"));

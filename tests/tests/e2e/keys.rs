@@ -88,7 +88,7 @@ async fn serve(host: &str, site: Arc<KeyServer>) -> (std::net::SocketAddr, Strin
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     let authority = CertifiedIssuer::self_signed(params, KeyPair::generate().unwrap()).unwrap();
     let key = KeyPair::generate().unwrap();
-    let own = CertificateParams::new(vec![host.to_owned()])
+    let leaf = CertificateParams::new(vec![host.to_owned()])
         .unwrap()
         .signed_by(&key, &authority)
         .unwrap();
@@ -98,7 +98,7 @@ async fn serve(host: &str, site: Arc<KeyServer>) -> (std::net::SocketAddr, Strin
         .unwrap()
         .with_no_client_auth()
         .with_single_cert(
-            vec![own.der().clone()],
+            vec![leaf.der().clone()],
             PrivateKeyDer::try_from(key.serialize_der()).unwrap(),
         )
         .unwrap();
@@ -201,13 +201,14 @@ async fn plugin_test_fetches_the_certificate_of_a_recorded_delivery() {
     let sns = Arc::new(KeyServer::default());
     sns.has(GOOD, 200, CERTIFICATE);
     let (gateway, directory) = gateway(&sns).await;
-    let here = directory.path();
+    let work_dir = directory.path();
     let to = format!("--to http://{}", gateway.ingress);
-    let (_recorder, recorder) = develop::record(here, &to).await;
+    let (_recorder, recorder) = develop::record(work_dir, &to).await;
     let signed = notification("n-1", &at(GOOD));
     let response = Connection::to(recorder).send(&signed).await;
     assert_eq!(response.status, 202);
-    let (code, output) = develop::run_cli(here, "plugin test aws-sns --vectors deliveries").await;
+    let (code, output) =
+        develop::run_cli(work_dir, "plugin test aws-sns --vectors deliveries").await;
     assert!(code == 0 && output.contains("accepted n-1"), "{output}");
     assert_eq!(sns.requests(GOOD), 2);
 }
@@ -224,8 +225,11 @@ async fn sns_is_verified_by_certificates_that_are_fetched_and_its_subscription_i
     assert_eq!(send(&notification("n-0", &at(GOOD))).await.status, 503);
     sns.has(OTHER, 200, CERTIFICATE);
     assert_eq!(send(&notification("n-1", &at(OTHER))).await.status, 202);
-    let again = send(&notification("n-1", &at(OTHER))).await;
-    assert_eq!((again.status, again.duplicate), (200, true));
+    let retry_response = send(&notification("n-1", &at(OTHER))).await;
+    assert_eq!(
+        (retry_response.status, retry_response.duplicate),
+        (200, true)
+    );
     assert_eq!(sns.requests(OTHER), 1, "fetched once");
 
     // The cases are a host that is not SNS, a host that is not allowed, a missing file, and a file that is not a
@@ -382,8 +386,8 @@ async fn a_source_open_to_all_google_customers_is_reported_and_a_restricted_one_
     let mut to = Connection::to(gateway.ingress);
     let mut send = async |signed: Signed| to.send(&signed).await.status;
     let own = "push@ours.example";
-    let stranger = "push@theirs.example";
-    assert_eq!(send(push("1", "orders", stranger)).await, 202);
+    let foreign = "push@theirs.example";
+    assert_eq!(send(push("1", "orders", foreign)).await, 202);
 
     // The warning appears in `check`, in the startup log, in the readiness response and in a metric.
     let mut command = gateway::command(directory.path());
@@ -411,7 +415,7 @@ async fn a_source_open_to_all_google_customers_is_reported_and_a_restricted_one_
         gateway.metric("hookgate_sources_forgeable").await.unwrap() == 0
     })
     .await;
-    assert_eq!(send(push("2", "orders", stranger)).await, 401);
+    assert_eq!(send(push("2", "orders", foreign)).await, 401);
     assert_eq!(send(push("3", "others", own)).await, 401);
     assert_eq!(send(push("4", "orders", own)).await, 202);
     assert_eq!(gateway.queued().await.len(), 2);
@@ -442,9 +446,10 @@ async fn truelayer_is_verified_by_the_sources_key_set_for_its_path_and_with_its_
         ("stale", "tl-webhook", &hosts, 401),
         ("hostless", "tl-webhook", "max_age = '100years'", 401),
     ];
-    for (name, path, more, _) in sources {
-        let lines =
-            format!("public_url = 'https://a.test/{path}'\noptions.token_parameter = 't'\n{more}");
+    for (name, path, extra_config, _) in sources {
+        let lines = format!(
+            "public_url = 'https://a.test/{path}'\noptions.token_parameter = 't'\n{extra_config}"
+        );
         site = site.source(name, "truelayer", &[("token", TOKEN.as_bytes())], &lines);
     }
     let (_, output) = site.check().await;

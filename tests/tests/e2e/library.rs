@@ -27,7 +27,7 @@ use crate::setup;
 const SECRET: &str = "00112233445566778899aabbccddeeff";
 
 /// Returns the options that a provider needs in addition to its secret.
-fn needed(name: &str) -> &'static [(&'static str, &'static str)] {
+fn required_options(name: &str) -> &'static [(&'static str, &'static str)] {
     match name {
         "braintree" => &[("public_key", "a_public_key")],
         "pusher" => &[("key", "a_key")],
@@ -42,7 +42,7 @@ struct Provider {
 }
 
 impl Provider {
-    fn of(plugin: &Arc<WasmPlugin>) -> Self {
+    fn for_plugin(plugin: &Arc<WasmPlugin>) -> Self {
         let manifest = plugin.manifest();
         let mut keys = manifest.keyring();
         for spec in secrets(manifest) {
@@ -52,7 +52,7 @@ impl Provider {
         let defaults = manifest.options.iter();
         let defaults =
             defaults.filter_map(|option| Some((option.name.clone(), option.default.clone()?)));
-        let configured = needed(&manifest.name).iter();
+        let configured = required_options(&manifest.name).iter();
         let configured = configured.map(|(name, value)| ((*name).to_owned(), (*value).to_owned()));
         let setup = SourceSetup {
             keys,
@@ -79,7 +79,7 @@ impl Provider {
         for spec in secrets(self.manifest()) {
             writeln!(source, "secrets.{} = [\"env:ITS_SECRET\"]", spec.name).unwrap();
         }
-        for (option, value) in needed(name) {
+        for (option, value) in required_options(name) {
             writeln!(source, "options.{option} = \"{value}\"").unwrap();
         }
         source
@@ -122,7 +122,7 @@ impl Provider {
             for at in &self.manifest().varying {
                 // Replace the value in the text, so that the rest of the body stays byte for byte the same.
                 if let (Some(value), Some((_, name))) = (json.pointer(at), at.rsplit_once('/')) {
-                    let other = format!("\"{name}\":{}", another(value));
+                    let other = format!("\"{name}\":{}", different_value(value));
                     text = text.replace(&format!("\"{name}\":{value}"), &other);
                 }
             }
@@ -151,7 +151,7 @@ impl Provider {
         let sibling = |at: String| {
             let mut json = json.clone();
             let value = json.pointer_mut(&at)?;
-            *value = another(value);
+            *value = different_value(value);
             let request = self.sign(id, now_ms, Some(json.to_string().into()))?;
             Some((at, request))
         };
@@ -170,13 +170,15 @@ fn secrets(
 /// element.
 fn covers(pointer: &str, at: &str) -> bool {
     let mut parts = at.split('/');
-    pointer
-        .split('/')
-        .all(|of| parts.next().is_some_and(|part| of == "*" || of == part))
+    pointer.split('/').all(|expected| {
+        parts
+            .next()
+            .is_some_and(|part| expected == "*" || expected == part)
+    })
 }
 
 /// Returns a different value of the same JSON type.
-fn another(value: &Value) -> Value {
+fn different_value(value: &Value) -> Value {
     match value {
         Value::String(text) => format!("{text}1").into(),
         Value::Bool(value) => (!value).into(),
@@ -226,7 +228,7 @@ fn library() -> Vec<Provider> {
     let registry = Registry::open(&sandbox, &gateway::plugins()).unwrap();
     let plugins = registry.names().map(|name| registry.get(name).unwrap());
     let all = plugins.filter(|plugin| !plugin.manifest().is_generic());
-    all.map(Provider::of).collect()
+    all.map(Provider::for_plugin).collect()
 }
 
 async fn gateway(providers: &[Provider]) -> (Gateway, tempfile::TempDir) {
@@ -255,7 +257,7 @@ const SIGNED_VALUES: [&str; 2] = ["adyen", "mailgun"];
 const NONCES: [&str; 1] = ["sinch"];
 
 #[tokio::test]
-async fn every_providers_retry_is_one_event_and_its_nearest_sibling_another() {
+async fn every_providers_retry_is_a_duplicate_and_a_similar_event_is_not() {
     let mut providers = library();
     providers.retain(|provider| provider.sign("evt_1", 1_700_000_000_000, None).is_some());
     let (gateway, _directory) = gateway(&providers).await;

@@ -57,9 +57,9 @@ impl Fixture {
         response.expect("a response").status
     }
 
-    /// Delivers `body` with a signature that was computed over `of`.
-    async fn signed(&self, body: &str, of: &str, secret: &str) -> u16 {
-        let signature = sign::hmac_sha256_hex(secret, &[of.as_bytes()]);
+    /// Delivers `body` with a signature that was computed over `signed_body`.
+    async fn signed(&self, body: &str, signed_body: &str, secret: &str) -> u16 {
+        let signature = sign::hmac_sha256_hex(secret, &[signed_body.as_bytes()]);
         let headers = [("X-Orders-Signature", signature.as_str())];
         self.post("/in/acme/orders", &headers, body.as_bytes())
             .await
@@ -142,13 +142,13 @@ async fn too_many_requests_at_once_are_reported_with_their_limit() {
     let head = b"POST /in/acme/orders HTTP/1.1\r\nhost: x\r\ncontent-length: 10\r\nexpect: 100-continue\r\n\r\n";
     slow.write_all(head).await.unwrap();
     // The interim response shows that the gateway is waiting for the body.
-    let mut goes_on = [0; 12];
-    let read = slow.read_exact(&mut goes_on);
+    let mut interim_response = [0; 12];
+    let read = slow.read_exact(&mut interim_response);
     timeout(Duration::from_secs(5), read)
         .await
         .unwrap()
         .unwrap();
-    assert_eq!(&goes_on, b"HTTP/1.1 100");
+    assert_eq!(&interim_response, b"HTTP/1.1 100");
     assert_eq!(fixture.post("/in/acme/orders", &[], b"").await, 503);
     drop(slow);
     let log = fixture.log().await;
@@ -179,7 +179,7 @@ async fn a_bad_signature_is_explained_where_that_is_cheap() {
 }
 
 #[tokio::test]
-async fn accepted_deliveries_leave_a_line_at_debug_alone() {
+async fn accepted_deliveries_are_logged_only_at_debug_level() {
     for (level, lines) in [("info", 0), ("info,hookgate=debug", 1)] {
         let fixture = fixture(level).await;
         assert_eq!(
@@ -255,7 +255,7 @@ impl Fixture {
 }
 
 #[tokio::test]
-async fn a_connection_that_is_closed_before_its_request_leaves_a_line_and_a_probe_does_not() {
+async fn a_connection_that_is_closed_before_its_request_is_logged_and_a_probe_does_not() {
     let fixture = limited("info", "header_timeout = \"300ms\"\n").await;
     drop(TcpStream::connect(fixture.gateway.ingress).await.unwrap());
     closed_after(&fixture, b"POST /in/acme/orders HTTP/1.1\r\n").await;
@@ -275,7 +275,7 @@ async fn a_connection_that_is_closed_before_its_request_leaves_a_line_and_a_prob
 }
 
 #[tokio::test]
-async fn plain_http_to_a_listener_with_tls_leaves_a_line() {
+async fn plain_http_to_a_listener_with_tls_is_logged() {
     let created = rcgen::generate_simple_self_signed(["localhost".to_owned()]).unwrap();
     let files = setup::directory();
     let [certificate, key] = ["certificate", "key"].map(|name| files.path().join(name));
@@ -295,7 +295,7 @@ async fn plain_http_to_a_listener_with_tls_leaves_a_line() {
 }
 
 #[tokio::test]
-async fn one_connection_too_many_of_an_address_leaves_a_line() {
+async fn exceeding_the_connection_limit_of_an_address_is_logged() {
     let fixture = limited("info", "max_connections_per_address = 1\n").await;
     let _first = TcpStream::connect(fixture.gateway.ingress).await.unwrap();
     closed_after(&fixture, b"").await;
@@ -308,7 +308,7 @@ async fn one_connection_too_many_of_an_address_leaves_a_line() {
 #[tokio::test]
 async fn untrusted_input_is_logged_escaped_redacted_and_bounded() {
     // A terminal treats U+009B as the start of a control sequence, and U+202E reverses the text direction.
-    const OBEYED: &str = "\u{9b}2J\u{202e}";
+    const TERMINAL_ESCAPES: &str = "\u{9b}2J\u{202e}";
     for format in ["text", "json"] {
         let source =
             setup::orders("acme", "orders", "SECRET") + "public_url = \"https://h.test/a\"\n";
@@ -322,13 +322,16 @@ async fn untrusted_input_is_logged_escaped_redacted_and_bounded() {
             site: Site::for_gateway(directory, &[]),
             gateway,
         };
-        let end = format!("{OBEYED}{}?key={SECRET}", "x".repeat(5000));
+        let end = format!("{TERMINAL_ESCAPES}{}?key={SECRET}", "x".repeat(5000));
         assert_eq!(fixture.post(&format!("/{end}"), &[], b"").await, 404);
         assert_eq!(
             fixture.post(&format!("/?key={SECRET}"), &[], b"").await,
             404
         );
-        let headers = [("X-Orders-Signature", OBEYED), ("Content-Encoding", OBEYED)];
+        let headers = [
+            ("X-Orders-Signature", TERMINAL_ESCAPES),
+            ("Content-Encoding", TERMINAL_ESCAPES),
+        ];
         for target in [
             format!("/in/acme/orders/{end}"),
             format!("/in/acme/orders?{SECRET}"),

@@ -83,10 +83,10 @@ async fn a_greedy_tenant_causes_no_rejection_for_another() {
             let mut stream = TcpStream::connect(to).await.expect("a connection");
             let head =
                 "POST /in/greedy/orders HTTP/1.1\r\nhost: x\r\ncontent-length: 900000\r\n\r\n";
-            let mut goes_on = stream.write_all(head.as_bytes()).await.is_ok();
-            while goes_on {
+            let mut is_open = stream.write_all(head.as_bytes()).await.is_ok();
+            while is_open {
                 tokio::time::sleep(Duration::from_millis(50)).await;
-                goes_on = stream.write_all(b"x").await.is_ok();
+                is_open = stream.write_all(b"x").await.is_ok();
             }
         });
     }

@@ -97,11 +97,11 @@ async fn an_invalid_option_is_reported_with_a_suggestion_and_loses_no_delivery()
     let mut connection = Connection::to(gateway.ingress);
     for (number, (option, message, is_dead)) in cases.iter().enumerate() {
         let name = format!("bad-{number}");
-        let mut of_it = output
+        let mut matching = output
             .split("hookgate.toml:")
             .filter(|part| part.contains(&format!("sources.{name}.")));
         assert!(
-            of_it.any(|part| part.contains(message)),
+            matching.any(|part| part.contains(message)),
             "{option}: {output}"
         );
         let is_unavailable = unavailable.iter().any(|source| source["source"] == *name);
@@ -140,8 +140,10 @@ fn site<'a>(sources: impl Iterator<Item = (&'a str, &'a str)>) -> Site {
 /// Returns the errors and warnings that `check` printed for the source `s-N`, each with its hint.
 fn problems(output: &str, number: usize) -> Vec<&str> {
     let all = output.split("hookgate.toml:");
-    let own = all.filter(|part| part.contains(&format!("sources.s-{number}.")));
-    own.filter(|part| !part.contains(" note: ")).collect()
+    let source_problems = all.filter(|part| part.contains(&format!("sources.s-{number}.")));
+    source_problems
+        .filter(|part| !part.contains(" note: "))
+        .collect()
 }
 
 /// Configurations that can never accept a delivery. Each has the plugin, its options, the offending key and the
@@ -273,7 +275,7 @@ async fn a_change_to_an_invalid_option_is_rejected_while_serving() {
         let ready: Value = serde_json::from_slice(&ready).unwrap_or_default();
         ready["refused_change"]
             .as_str()
-            .is_some_and(|why| why.contains("timestamp is not set"))
+            .is_some_and(|reason| reason.contains("timestamp is not set"))
     })
     .await;
     let order = setup::order("acme/orders", SECRET, "o-1", "c-1", "");
@@ -281,7 +283,7 @@ async fn a_change_to_an_invalid_option_is_rejected_while_serving() {
 }
 
 #[tokio::test]
-async fn a_source_with_all_kinds_of_options_is_tried_out_and_works() {
+async fn a_source_with_all_kinds_of_options_is_tested_and_works() {
     let signed = "options.timestamp = \"header:X-Time\"\noptions.timestamp_unit = \"ms\"\n\
                   options.signed = \"{timestamp}:{header:X-Salt}:{body}\"\noptions.type = \"header:X-Kind\"";
     let config = setup::head() + &source("orders", signed);

@@ -96,7 +96,7 @@ fn body(message: &Value) -> Vec<u8> {
 
 /// Sends the deliveries of all rows to one gateway. Panics with a list of the rows whose events are not all in the
 /// queue.
-async fn each_is_in_the_queue(rows: &[Row]) {
+async fn assert_all_queued(rows: &[Row]) {
     let mut site = site();
     for row in rows {
         let secrets = row.secrets.iter().map(|(name, value)| (*name, &**value));

@@ -61,8 +61,8 @@ async fn the_configurations_are_free_of_problems() {
             .expect("the gateway runs");
         let output = String::from_utf8_lossy(&checked.stdout);
         assert!(checked.status.success(), "{config}\n{output}");
-        let is_fine = |line: &str| line.contains(": note: ") || line.starts_with("no problems");
-        assert!(output.lines().all(is_fine), "{config}\n{output}");
+        let is_harmless = |line: &str| line.contains(": note: ") || line.starts_with("no problems");
+        assert!(output.lines().all(is_harmless), "{config}\n{output}");
     }
 }
 
@@ -190,11 +190,11 @@ impl Shell {
     /// Starts a program in the background, and waits until it is ready.
     async fn start(&mut self, line: &str) {
         let command = self.command(line);
-        let here = self.site.path();
+        let work_dir = self.site.path();
         if line.starts_with("hookgate serve") {
-            self.gateway = Some(Gateway::launch(command, here).await);
+            self.gateway = Some(Gateway::launch(command, work_dir).await);
         } else {
-            self.worker = Some(Worker::spawn(command, here).await.expect("a worker"));
+            self.worker = Some(Worker::spawn(command, work_dir).await.expect("a worker"));
         }
     }
 
@@ -287,15 +287,15 @@ async fn events_that_the_separate_worker_parked_are_replayed_in_order_after_the_
         .lines()
         .find(|line| line.ends_with("| Copy unchanged |"))
         .expect("the sections to copy");
-    let of_worker = tables(&shell.site.read("worker.toml"), |header| {
+    let worker_settings = tables(&shell.site.read("worker.toml"), |header| {
         let name = header.trim_matches(['[', ']']).split('.').next();
         copied.contains(&format!("[{}]", name.unwrap_or_default()))
     });
     assert!(guide.contains("remove `[queue.listen]`"));
-    let of_gateway = tables(&before, |header| header != "[queue.listen]");
+    let gateway_settings = tables(&before, |header| header != "[queue.listen]");
     shell
         .site
-        .write("hookgate.toml", &(of_gateway + &of_worker));
+        .write("hookgate.toml", &(gateway_settings + &worker_settings));
     for file in ["worker.toml", "worker.key"] {
         std::fs::remove_file(shell.site.path().join(file)).expect("a file");
     }

@@ -23,13 +23,13 @@ struct Fixture {
     gateway: Gateway,
 }
 
-/// Starts a gateway with the sources `orders` and `broken`, and with `more` added to its configuration.
-async fn fixture(more: &str) -> Fixture {
+/// Starts a gateway with the sources `orders` and `broken`, and with `extra_config` added to its configuration.
+async fn fixture(extra_config: &str) -> Fixture {
     let limits = "[server]\nmax_body = \"256KiB\"\nbody_timeout = \"1s\"\n";
     let config = setup::head().replace("[server]\n", limits)
         + &setup::orders("acme", "orders", "SECRET")
         + &setup::orders("acme", "broken", "UNSET")
-        + more;
+        + extra_config;
     let directory = setup::configured(&config);
     let token = directory.path().join("plugins/token.wasm");
     std::fs::copy(setup::plugin("token"), token).expect("the plugin");
@@ -69,9 +69,9 @@ impl Fixture {
     }
 }
 
-/// Returns a request with the body `body` and a signature that was computed over `of`.
-fn signed(target: &str, body: &str, of: &str) -> Vec<u8> {
-    let signature = sign::hmac_sha256_hex(SECRET, &[of.as_bytes()]);
+/// Returns a request with the body `body` and a signature that was computed over `signed_body`.
+fn signed(target: &str, body: &str, signed_body: &str) -> Vec<u8> {
+    let signature = sign::hmac_sha256_hex(SECRET, &[signed_body.as_bytes()]);
     let headers = [("X-Orders-Signature", &*signature), ("X-Event", "paid")];
     raw::request("POST", target, &headers, body.as_bytes())
 }
@@ -170,7 +170,9 @@ async fn every_kind_of_rejection_is_kept_with_the_status_that_its_sender_got() {
     }
     let page = fixture.json(&["list"]).await;
     let listed = page["rejects"].as_array().unwrap().iter();
-    let listed: Vec<_> = listed.map(|it| it["delivery"].as_str().unwrap()).collect();
+    let listed: Vec<_> = listed
+        .map(|entry| entry["delivery"].as_str().unwrap())
+        .collect();
     assert_eq!(listed, ids);
     let unknown = fixture.text(&["list", "--status", "404"]).await;
     let reported = "no such source: /prod/in/acme/orders; near: /in/acme/orders\n1 rejection\n";
@@ -235,16 +237,16 @@ async fn no_credential_is_stored_from_any_part_of_a_request() {
 }
 
 #[tokio::test]
-async fn a_unauthenticated_requests_text_is_shown_harmless_and_cut() {
+async fn text_of_an_unauthenticated_request_is_shown_escaped_and_truncated() {
     // A terminal treats U+009B as the start of a control sequence, and U+202E reverses the text direction.
-    const OBEYED: &str = "\u{9b}2J\u{202e}";
+    const TERMINAL_ESCAPES: &str = "\u{9b}2J\u{202e}";
     let fixture = fixture("").await;
-    let long = format!("{OBEYED}\t{}", "x".repeat(280));
+    let long = format!("{TERMINAL_ESCAPES}\t{}", "x".repeat(280));
     let names: Vec<_> = (0..90).map(|n| format!("X-Note-{n}")).collect();
-    let mut headers = vec![("User-Agent", OBEYED)];
+    let mut headers = vec![("User-Agent", TERMINAL_ESCAPES)];
     headers.extend(names.iter().map(|name| (&**name, &*long)));
     for (path, status) in [(ORDERS, 401), ("", 404)] {
-        let target = format!("{path}/{OBEYED}{}", "x".repeat(2000));
+        let target = format!("{path}/{TERMINAL_ESCAPES}{}", "x".repeat(2000));
         let request = raw::request("POST", &target, &headers, b"{}");
         let id = fixture.assert_rejected(status, &request).await;
         for arguments in [
@@ -271,7 +273,7 @@ async fn a_unauthenticated_requests_text_is_shown_harmless_and_cut() {
 }
 
 #[tokio::test]
-async fn floods_leave_the_newest_and_hide_nothing_else() {
+async fn a_flood_keeps_its_newest_rejections_and_evicts_no_others() {
     let fixture = fixture("").await;
     let rare = fixture
         .assert_rejected(405, &raw::request("DELETE", ORDERS, &[], b""))
@@ -304,9 +306,12 @@ async fn floods_leave_the_newest_and_hide_nothing_else() {
     );
     let explained = own
         .iter()
-        .filter(|it| it["explanation"]["would_fit"].is_string());
+        .filter(|entry| entry["explanation"]["would_fit"].is_string());
     assert!(explained.count() >= 10);
-    let plain = own.iter().find(|it| it["explanation"].is_null()).unwrap();
+    let plain = own
+        .iter()
+        .find(|entry| entry["explanation"].is_null())
+        .unwrap();
     let shown = fixture
         .text(&["show", plain["delivery"].as_str().unwrap()])
         .await;
@@ -349,10 +354,10 @@ async fn rejections_survive_a_reload_and_missing_ones_are_reported() {
             "write the source as TENANT/SOURCE",
         ),
     ] {
-        let (got, printed) = fixture.run(arguments).await;
+        let (exit_code, printed) = fixture.run(arguments).await;
         assert!(
-            got == Some(code) && printed.contains(message),
-            "{got:?}: {printed}"
+            exit_code == Some(code) && printed.contains(message),
+            "{exit_code:?}: {printed}"
         );
     }
 }

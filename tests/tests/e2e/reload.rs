@@ -28,7 +28,7 @@ const SENDERS: usize = 4;
 const VARIANTS: usize = 7;
 
 /// The timeout for a reload under load. A reload may compile for seconds, on a thread that gets a tenth of a busy core.
-const COMPILING: Duration = Duration::from_mins(3);
+const RELOAD_TIMEOUT: Duration = Duration::from_mins(3);
 
 const KEYS: [&str; 2] = [
     "the key of the first version",
@@ -51,8 +51,9 @@ fn version(n: usize, watch: &str) -> String {
 /// swapped, so that only a gateway that mixes the header of one version with the key of the other would accept it.
 fn signed(id: &str, exchanged: bool) -> Signed {
     let body = format!(r#"{{"id":"{id}"}}"#);
-    let by = |n: usize| hmac_sha256_hex(KEYS[(n + usize::from(exchanged)) % 2], &[body.as_bytes()]);
-    let headers = [(HEADERS[0], &*by(0)), (HEADERS[1], &*by(1))];
+    let sign_with =
+        |n: usize| hmac_sha256_hex(KEYS[(n + usize::from(exchanged)) % 2], &[body.as_bytes()]);
+    let headers = [(HEADERS[0], &*sign_with(0)), (HEADERS[1], &*sign_with(1))];
     Signed::post("acme/orders", &headers, body)
 }
 
@@ -179,7 +180,7 @@ async fn two_hundred_swaps_under_load_fail_no_delivery_and_misclassify_none() {
         if n % 3 == 0 {
             gateway.signal(Signal::HUP).unwrap();
         }
-        reload_within(COMPILING, &gateway, result, before).await;
+        reload_within(RELOAD_TIMEOUT, &gateway, result, before).await;
         let moved = || async { all.load(Ordering::SeqCst) >= delivered + SENDERS };
         until("deliveries between two swaps", moved).await;
     }
@@ -204,11 +205,11 @@ async fn a_broken_plugin_dropped_in_changes_nothing_and_reports_why() -> io::Res
     fs::write(at.path().join("plugins/acme.wasm"), "not a component")?;
     reload(&gateway, "refused", 0).await;
     assert_eq!(gateway.metric("hookgate_reload_refused").await?, 1);
-    let why = readyz(&gateway).await["refused_change"]
+    let reason = readyz(&gateway).await["refused_change"]
         .as_str()
         .unwrap()
         .to_owned();
-    assert_contains(&why, "plugins/acme.wasm: the file is not WebAssembly");
+    assert_contains(&reason, "plugins/acme.wasm: the file is not WebAssembly");
     let mut to = Connection::to(gateway.ingress);
     assert_eq!(to.deliver(&signed("1", false)).await?.status, 202);
     fs::remove_file(at.path().join("plugins/acme.wasm"))?;
@@ -234,31 +235,31 @@ async fn removing_a_used_plugin_and_an_invalid_configuration_are_rejected() -> i
     fs::write(&file, version(0, "0s").replace("\"hmac\"", "\"own\""))?;
     let gateway = Gateway::serve(at.path(), &[]).await;
     let mut rejected = 0;
-    let mut why = async |description: &str| {
+    let mut reason = async |description: &str| {
         gateway.signal(Signal::HUP).unwrap();
         reload(&gateway, "refused", rejected).await;
         rejected += 1;
-        let why = readyz(&gateway).await["refused_change"]
+        let reason = readyz(&gateway).await["refused_change"]
             .as_str()
             .unwrap()
             .to_owned();
-        assert_contains(&why, description);
+        assert_contains(&reason, description);
         let id = format!("{rejected}");
         let response = gateway.send(&signed(&id, false)).await;
         assert_eq!(response.status, 202, "{description}");
     };
     fs::remove_file(own)?;
-    why("/acme/orders: ").await;
+    reason("/acme/orders: ").await;
     fs::write(&file, version(0, "0s").replace("options.id", "optoins.id"))?;
-    why("unknown key").await;
+    reason("unknown key").await;
     fs::remove_file(at.path().join("key0"))?;
     fs::write(&file, version(0, "0s"))?;
-    why("key0").await;
+    reason("key0").await;
     fs::write(at.path().join("key0"), KEYS[0])?;
     let watch = "watch = \"0s\"\n";
     let pinned = format!("{watch}pinned.hmac = \"{}\"\n", "0".repeat(64));
     fs::write(&file, version(0, "0s").replace(watch, &pinned))?;
-    why("is pinned to 0000").await;
+    reason("is pinned to 0000").await;
     Ok(())
 }
 
@@ -272,8 +273,8 @@ async fn a_rotated_secret_a_new_source_and_a_source_that_is_gone_take_effect() -
     reload(&gateway, "taken", 0).await;
     assert_eq!(to.deliver(&signed("2", false)).await?.status, 401);
     fs::write(at.path().join("new"), "the secret of the new source")?;
-    let more = setup::orders("acme", "new", "NONE").replace("env:NONE", "file:new");
-    let both = version(0, "20ms") + &more;
+    let extra_config = setup::orders("acme", "new", "NONE").replace("env:NONE", "file:new");
+    let both = version(0, "20ms") + &extra_config;
     replace(&at.path().join("hookgate.toml"), &both);
     reload(&gateway, "taken", 1).await;
     let new = order("acme/new", "the secret of the new source", "3", "c", "");
@@ -319,7 +320,7 @@ async fn without_idle_metrics_sources_and_destinations_appear_when_used() -> io:
 /// Opening a named pipe blocks until it has a writer. If the file watcher did that, it would miss all later changes and
 /// the process could never exit.
 #[tokio::test]
-async fn a_pipe_among_the_plugins_blocks_neither_reloads_nor_the_end() {
+async fn a_pipe_in_the_plugin_directory_blocks_neither_reloads_nor_shutdown() {
     let at = site("20ms");
     let gateway = Gateway::serve(at.path(), &[]).await;
     let pipe = at.path().join("plugins/pipe.wasm");

@@ -75,7 +75,7 @@ async fn a_sent_sample_is_accepted_and_queued() {
 #[tokio::test]
 async fn a_failure_to_send_is_reported_with_its_reason() {
     let directory = configured();
-    let nobody = ["acme/nobody"];
+    let unknown_source = ["acme/nobody"];
     let misspelt = ["acme/slakc"];
     let asymmetric = ["acme/asymmetric"];
     let by_public_key = [
@@ -87,7 +87,7 @@ async fn a_failure_to_send_is_reported_with_its_reason() {
     let no_gateway = ["acme/slack", "--to", "http://127.0.0.1:1"];
     let cases: [(&[&str], &str); 6] = [
         (
-            &nobody,
+            &unknown_source,
             "there is no source `acme/nobody`\nhint: sources: acme/asymmetric, acme/shopify, acme/slack, ",
         ),
         (&misspelt, "hint: did you mean `acme/slack`?"),
@@ -122,7 +122,7 @@ fn certificate(directory: &Path, name: &str) {
 }
 
 #[tokio::test]
-async fn a_gateway_that_listens_with_tls_is_known_by_the_certificate_of_its_configuration() {
+async fn a_gateway_that_listens_with_tls_is_identified_by_the_certificate_of_its_configuration() {
     let directory = configured();
     certificate(directory.path(), "own");
     certificate(directory.path(), "other");
@@ -143,15 +143,19 @@ async fn a_gateway_that_listens_with_tls_is_known_by_the_certificate_of_its_conf
     );
     assert_eq!(gateway.queued().await.len(), 1);
     // Under a configuration with a different certificate, `send` does not trust this gateway and sends it no sample.
-    let elsewhere = configured();
+    let other_directory = configured();
     for end in ["pem", "key"] {
         let name = format!("other.{end}");
-        std::fs::copy(directory.path().join(&name), elsewhere.path().join(&name)).unwrap();
+        std::fs::copy(
+            directory.path().join(&name),
+            other_directory.path().join(&name),
+        )
+        .unwrap();
     }
-    let file = elsewhere.path().join("hookgate.toml");
+    let file = other_directory.path().join("hookgate.toml");
     let tls = "[server]\ntls_certificate = \"other.pem\"\ntls_key = \"other.key\"";
     std::fs::write(&file, config.replace("[server]", tls)).unwrap();
-    let (good, output) = send(elsewhere.path(), &["acme/slack", "--to", &to]).await;
+    let (good, output) = send(other_directory.path(), &["acme/slack", "--to", &to]).await;
     assert!(!good && output.contains("certificate"), "{output}");
     assert_eq!(gateway.queued().await.len(), 1);
 }

@@ -92,8 +92,8 @@ pub fn configure(directory: &Path, config: &str) -> io::Result<()> {
 
 /// Reports the numbers of deliveries, lost events and duplicated events to `make chaos`, which totals them over several
 /// tests.
-pub fn report_totals([deliveries, lost, doubled]: [usize; 3]) {
-    report(&format!("{deliveries} {lost} {doubled}"));
+pub fn report_totals([deliveries, lost, duplicated]: [usize; 3]) {
+    report(&format!("{deliveries} {lost} {duplicated}"));
 }
 
 /// Appends a line to the totals file of `make chaos`, if `CHAOS_TALLY` names one.

@@ -51,10 +51,10 @@ impl Application {
     }
 
     /// Returns the sections of a tenant whose source `orders` is routed to its destination `app`, this application.
-    /// `more` is added to the destination.
-    fn tenant(&self, name: &str, more: &str) -> String {
+    /// `extra_config` is added to the destination.
+    fn tenant(&self, name: &str, extra_config: &str) -> String {
         format!(
-            "{}[tenants.{name}.destinations.app]\nurl = '{}'\nallow_private = true\n{more}\n\
+            "{}[tenants.{name}.destinations.app]\nurl = '{}'\nallow_private = true\n{extra_config}\n\
              [[tenants.{name}.routes]]\nto = ['app']\n",
             setup::orders(name, "orders", "SECRET"),
             self.url
@@ -99,15 +99,15 @@ impl SingleSite {
 
     /// Changes the file, sends SIGHUP, and returns whether the change was applied.
     async fn reload(&self, gateway: &Gateway, sections: &str) -> bool {
-        let taken = gateway.reloads("taken").await;
+        let applied = gateway.reloads("taken").await;
         let rejected = gateway.reloads("refused").await;
         self.configure(sections);
         gateway.signal(Signal::HUP).unwrap();
         until("the reload ends", async || {
-            gateway.reloads("taken").await > taken || gateway.reloads("refused").await > rejected
+            gateway.reloads("taken").await > applied || gateway.reloads("refused").await > rejected
         })
         .await;
-        gateway.reloads("taken").await > taken
+        gateway.reloads("taken").await > applied
     }
 
     async fn json(&self, arguments: &str) -> Value {

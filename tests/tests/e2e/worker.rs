@@ -73,12 +73,12 @@ impl std::ops::Deref for WorkerSite {
 }
 
 impl WorkerSite {
-    async fn new(more: &str) -> Self {
-        Self::parking(Parking::File, more).await
+    async fn new(extra_config: &str) -> Self {
+        Self::parking(Parking::File, extra_config).await
     }
 
-    async fn parking(parking: Parking, more: &str) -> Self {
-        let site = Self::beside(QueueSite::start(more).await, parking).await;
+    async fn parking(parking: Parking, extra_config: &str) -> Self {
+        let site = Self::for_queue(QueueSite::start(extra_config).await, parking).await;
         match parking {
             Parking::File => {}
             Parking::Table => {
@@ -94,7 +94,7 @@ impl WorkerSite {
     }
 
     /// Creates a site for this gateway, without creating any tables that the parking store needs.
-    async fn beside(consumed: QueueSite, parking: Parking) -> Self {
+    async fn for_queue(consumed: QueueSite, parking: Parking) -> Self {
         let account = Aws::account();
         let mut dynamodb = String::new();
         let parking = match parking {

@@ -30,7 +30,9 @@ impl Inspect for DynamoStore {
             .send()
             .await;
         let mut findings = match described {
-            Ok(described) => described.table.map_or(Vec::new(), |table| shape(&table)),
+            Ok(described) => described
+                .table
+                .map_or(Vec::new(), |table| check_schema(&table)),
             Err(error) => vec![self.unreadable(&error)],
         };
         if !findings.iter().any(Finding::is_error) {
@@ -70,8 +72,8 @@ impl DynamoStore {
         let description = match read {
             Ok(read) => read.time_to_live_description,
             Err(error) => {
-                let what = format!("read the time to live of the table `{}`", self.table);
-                return Some(aws_call_failed(&what, &aws::failure(&error)));
+                let action = format!("read the time to live of the table `{}`", self.table);
+                return Some(aws_call_failed(&action, &aws::failure(&error)));
             }
         };
         let attribute = description.as_ref().and_then(|ttl| ttl.attribute_name());
@@ -181,7 +183,7 @@ where
     (!is_condition).then(|| aws::failure(error))
 }
 
-fn shape(table: &TableDescription) -> Vec<Finding> {
+fn check_schema(table: &TableDescription) -> Vec<Finding> {
     let name = table.table_name().unwrap_or("?");
     let keys: Vec<_> = table
         .key_schema()

@@ -25,7 +25,7 @@ pub(super) fn token(token: ClaimToken) -> AttributeValue {
 }
 
 /// Returns the item that holds a claim.
-pub(super) fn of(key: &str, claim: &Claim) -> Item {
+pub(super) fn to_item(key: &str, claim: &Claim) -> Item {
     let state = match claim.state {
         ClaimState::Processing => PROCESSING,
         ClaimState::Accepted => ACCEPTED,

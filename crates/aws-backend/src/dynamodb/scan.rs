@@ -37,8 +37,8 @@ impl DynamoStore {
             .send()
             .await;
         scanned.map_err(|error| match failed(&error) {
-            StoreError::Refused(why) if why.contains("AccessDenied") => {
-                StoreError::Refused(format!("{why}\nhint: {PERMISSION_HINT}"))
+            StoreError::Refused(reason) if reason.contains("AccessDenied") => {
+                StoreError::Refused(format!("{reason}\nhint: {PERMISSION_HINT}"))
             }
             other => other,
         })

@@ -23,7 +23,7 @@ const LOG_TARGET: &str = "hookgate::queue::sqs::batch";
 
 /// Error codes with which SQS rejects a whole batch although a single entry may be at fault. After such an error, each
 /// entry is retried once by itself.
-const OF_ONE_ENTRY: [&str; 6] = [
+const PER_ENTRY_ERROR_CODES: [&str; 6] = [
     "BatchRequestTooLong",
     "InvalidAttributeValue",
     "InvalidMessageContents",
@@ -88,15 +88,15 @@ impl BatchSender {
         let mut size = first.entry.size;
         let mut batch = vec![first];
         while batch.len() < MAX_ENTRIES {
-            let more = match waiting.try_recv() {
-                Ok(more) => Some(more),
+            let next = match waiting.try_recv() {
+                Ok(next) => Some(next),
                 Err(_) if is_alone => None,
                 Err(_) => timeout_at(closes, waiting.recv()).await.ok().flatten(),
             };
-            match more {
-                Some(more) if size + more.entry.size <= self.max_bytes => {
-                    size += more.entry.size;
-                    batch.push(more);
+            match next {
+                Some(next) if size + next.entry.size <= self.max_bytes => {
+                    size += next.entry.size;
+                    batch.push(next);
                 }
                 rest => return (batch, rest),
             }
@@ -105,24 +105,24 @@ impl BatchSender {
     }
 
     async fn send(&self, batch: Vec<PendingMessage>) {
-        let batch = still_wanted(batch);
-        let Some(refusal) = self.attempt(batch).await else {
+        let batch = drop_expired(batch);
+        let Some(error) = self.attempt(batch).await else {
             return;
         };
-        let is_one = refusal.batch.len() == 1;
-        if is_one || !OF_ONE_ENTRY.contains(&refusal.code.as_str()) {
-            let BatchFailure { batch, text, .. } = refusal;
-            return answer_all(batch, || QueueError::Refused(text.clone()));
+        let is_one = error.batch.len() == 1;
+        if is_one || !PER_ENTRY_ERROR_CODES.contains(&error.code.as_str()) {
+            let BatchFailure { batch, text, .. } = error;
+            return reply_to_all(batch, || QueueError::Refused(text.clone()));
         }
         tracing::warn!(
             target: LOG_TARGET,
-            why = refusal.text,
+            why = error.text,
             "a batch was refused: its messages are sent one by one"
         );
-        for alone in refusal.batch {
-            let alone = still_wanted(vec![alone]);
+        for alone in error.batch {
+            let alone = drop_expired(vec![alone]);
             if let Some(BatchFailure { batch, text, .. }) = self.attempt(alone).await {
-                answer_all(batch, || QueueError::Refused(text.clone()));
+                reply_to_all(batch, || QueueError::Refused(text.clone()));
             }
         }
     }
@@ -131,9 +131,9 @@ impl BatchSender {
     /// returns the batch to the caller instead.
     async fn attempt(&self, batch: Vec<PendingMessage>) -> Option<BatchFailure> {
         let leases = batch.iter().map(|waiting| &waiting.lease);
-        let fence = LeaseFence(leases.min_by_key(|lease| lease.left())?.clone());
+        let fence = LeaseFence(leases.min_by_key(|lease| lease.remaining())?.clone());
         let entries = batch.iter().enumerate();
-        let entries = entries.filter_map(|(place, waiting)| waiting.entry.request(place));
+        let entries = entries.filter_map(|(index, waiting)| waiting.entry.request(index));
         let request = self
             .client
             .send_message_batch()
@@ -143,12 +143,12 @@ impl BatchSender {
             .interceptor(fence);
         let error = match timeout(self.timeout, request.send()).await {
             Ok(Ok(output)) => {
-                answer_each(batch, &output);
+                reply_to_each(batch, &output);
                 return None;
             }
             Ok(Err(error)) => error,
             Err(_) => {
-                answer_all(batch, || {
+                reply_to_all(batch, || {
                     QueueError::Ambiguous("timed out waiting for a response".into())
                 });
                 return None;
@@ -156,23 +156,23 @@ impl BatchSender {
         };
         match aws::failure(&error) {
             // An expired lease stopped the whole request. The messages whose leases are still valid can be retried.
-            CallFailure::Refused(_) if batch.iter().any(|waiting| !waiting.lease.is_running()) => {
-                let others = still_wanted(batch);
-                answer_all(others, || {
+            CallFailure::Rejected(_) if batch.iter().any(|waiting| !waiting.lease.is_running()) => {
+                let others = drop_expired(batch);
+                reply_to_all(others, || {
                     QueueError::Busy(
                         "another message's lease expired before the batch could be sent".into(),
                     )
                 });
             }
-            CallFailure::Refused(text) => {
+            CallFailure::Rejected(text) => {
                 use aws_sdk_sqs::error::ProvideErrorMetadata as _;
                 let code = error.code().unwrap_or_default();
                 let code = code.rsplit(['#', '.']).next().unwrap_or(code).to_owned();
                 return Some(BatchFailure { batch, code, text });
             }
-            CallFailure::Busy(text) => answer_all(batch, || QueueError::Busy(text.clone())),
+            CallFailure::Busy(text) => reply_to_all(batch, || QueueError::Busy(text.clone())),
             CallFailure::Ambiguous(text) => {
-                answer_all(batch, || QueueError::Ambiguous(text.clone()));
+                reply_to_all(batch, || QueueError::Ambiguous(text.clone()));
             }
         }
         None
@@ -188,28 +188,28 @@ struct BatchFailure {
 
 /// Returns the messages whose delivery is still waiting and whose lease is still valid. Messages with an expired lease
 /// fail with `LeaseEnded`.
-fn still_wanted(batch: Vec<PendingMessage>) -> Vec<PendingMessage> {
-    let (running, ended): (Vec<_>, Vec<_>) = batch
+fn drop_expired(batch: Vec<PendingMessage>) -> Vec<PendingMessage> {
+    let (running, expired): (Vec<_>, Vec<_>) = batch
         .into_iter()
         .filter(|waiting| !waiting.result.is_closed())
         .partition(|waiting| waiting.lease.is_running());
-    answer_all(ended, || QueueError::LeaseEnded);
+    reply_to_all(expired, || QueueError::LeaseEnded);
     running
 }
 
-fn answer_all(batch: Vec<PendingMessage>, error: impl Fn() -> QueueError) {
+fn reply_to_all(batch: Vec<PendingMessage>, error: impl Fn() -> QueueError) {
     for waiting in batch {
         let _ = waiting.result.send(Err(error()));
     }
 }
 
-fn answer_each(batch: Vec<PendingMessage>, output: &SendMessageBatchOutput) {
-    for (place, waiting) in batch.into_iter().enumerate() {
-        let id = place.to_string();
-        let held = output.successful().iter().find(|entry| entry.id() == id);
+fn reply_to_each(batch: Vec<PendingMessage>, output: &SendMessageBatchOutput) {
+    for (index, waiting) in batch.into_iter().enumerate() {
+        let id = index.to_string();
+        let succeeded = output.successful().iter().find(|entry| entry.id() == id);
         let failed = output.failed().iter().find(|entry| entry.id() == id);
-        let sent = match (held, failed) {
-            (Some(held), _) if waiting.entry.is_understood(held) => Ok(SendResult::Held),
+        let sent = match (succeeded, failed) {
+            (Some(succeeded), _) if waiting.entry.is_understood(succeeded) => Ok(SendResult::Held),
             (Some(_), _) => {
                 tracing::error!(
                     target: LOG_TARGET,
@@ -219,7 +219,7 @@ fn answer_each(batch: Vec<PendingMessage>, output: &SendMessageBatchOutput) {
                     "the MD5 digest from SQS does not match the message".into(),
                 ))
             }
-            (None, Some(failed)) => Err(of_entry(failed)),
+            (None, Some(failed)) => Err(entry_error(failed)),
             (None, None) => Err(QueueError::Ambiguous(
                 "the SQS response has no result for the message".into(),
             )),
@@ -228,7 +228,7 @@ fn answer_each(batch: Vec<PendingMessage>, output: &SendMessageBatchOutput) {
     }
 }
 
-fn of_entry(failed: &BatchResultErrorEntry) -> QueueError {
+fn entry_error(failed: &BatchResultErrorEntry) -> QueueError {
     let text = format!(
         "{}: {}",
         failed.code(),
@@ -280,13 +280,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_throttled_entry_is_asked_again_though_sqs_calls_it_the_senders_fault() {
+    fn a_throttled_entry_is_retried_though_sqs_calls_it_the_senders_fault() {
         let failed = |code: &str, sender_fault| {
             let entry = BatchResultErrorEntry::builder()
                 .id("0")
                 .code(code)
                 .sender_fault(sender_fault);
-            of_entry(&entry.build().unwrap())
+            entry_error(&entry.build().unwrap())
         };
         assert!(matches!(
             failed("RequestThrottled", true),

@@ -54,12 +54,12 @@ impl SqsQueue {
             Ok(attributes) => attributes,
             Err(error) => return vec![self.unreadable(&error)].into(),
         };
-        let mut findings = self.shape(&attributes);
+        let mut findings = self.check_configuration(&attributes);
         let mut is_known = true;
         let dead_letters = match self.dead_letters(&attributes).await {
             Ok(None) => {
-                let what = format!("the queue {} has no dead-letter queue", self.url);
-                findings.push(Finding::warning(what).hint(
+                let message = format!("the queue {} has no dead-letter queue", self.url);
+                findings.push(Finding::warning(message).hint(
                     "add a FIFO dead-letter queue; otherwise a message that no consumer can \
                      process blocks its message group until it expires",
                 ));
@@ -78,13 +78,13 @@ impl SqsQueue {
         if !is_known {
             return findings.into();
         }
-        let facts = facts(&attributes, dead_letters);
+        let facts = queue_facts(&attributes, dead_letters);
         if facts.is_none() {
-            let what = format!(
+            let message = format!(
                 "the queue {} did not report its retention period or maximum message size",
                 self.url
             );
-            findings.push(Finding::error(what));
+            findings.push(Finding::error(message));
         }
         Inspection {
             findings,
@@ -101,7 +101,7 @@ impl SqsQueue {
     pub async fn depth(&self) -> Result<QueueDepth, QueueError> {
         let attributes = self.attributes(&self.url).await;
         let attributes = attributes.map_err(|error| match aws::failure(&error) {
-            CallFailure::Refused(text) => QueueError::Refused(text),
+            CallFailure::Rejected(text) => QueueError::Refused(text),
             CallFailure::Busy(text) => QueueError::Busy(text),
             CallFailure::Ambiguous(text) => QueueError::Ambiguous(text),
         })?;
@@ -139,32 +139,32 @@ impl SqsQueue {
         )
     }
 
-    fn shape(&self, attributes: &Attributes) -> Vec<Finding> {
+    fn check_configuration(&self, attributes: &Attributes) -> Vec<Finding> {
         let url = &self.url;
         let is = |name, value| attributes.get(&name).is_some_and(|found| found == value);
         if !is(QueueAttributeName::FifoQueue, "true") {
-            let what = format!(
+            let message = format!(
                 "the queue {url} is a standard queue, which neither preserves order nor \
                  deduplicates messages"
             );
-            return vec![Finding::error(what).hint(
+            return vec![Finding::error(message).hint(
                 "create a FIFO queue (its name ends in .fifo); a standard queue cannot be converted",
             )];
         }
         let mut findings = Vec::new();
         if is(QueueAttributeName::ContentBasedDeduplication, "true") {
-            let what = format!(
+            let message = format!(
                 "the queue {url} has content-based deduplication enabled, which Hookgate does not need"
             );
-            findings.push(Finding::note(what));
+            findings.push(Finding::note(message));
         }
         let scoped = is(QueueAttributeName::DeduplicationScope, "messageGroup")
             && is(QueueAttributeName::FifoThroughputLimit, "perMessageGroupId");
         if !scoped {
-            let what = format!(
+            let message = format!(
                 "the queue {url} is not in high-throughput mode: SQS throttles it at 300 requests/s"
             );
-            findings.push(Finding::warning(what).hint(
+            findings.push(Finding::warning(message).hint(
                 "set DeduplicationScope = messageGroup and FifoThroughputLimit = perMessageGroupId",
             ));
         }
@@ -186,7 +186,7 @@ impl SqsQueue {
             aws_call_failed("read the dead-letter queue's attributes", failure)
         };
         let arn = serde_json::from_str::<Redrive>(policy).map(|policy| policy.dead_letters);
-        let arn = arn.map_err(|error| unread(&CallFailure::Refused(error.to_string())))?;
+        let arn = arn.map_err(|error| unread(&CallFailure::Rejected(error.to_string())))?;
         // arn:aws:sqs:REGION:ACCOUNT:NAME
         let mut parts = arn.rsplit(':');
         let name = parts.next().unwrap_or_default();
@@ -217,7 +217,7 @@ impl SqsQueue {
             .send()
             .await;
         let failure = aws::failure(&sent.err()?);
-        let is_contents = matches!(&failure, CallFailure::Refused(text)
+        let is_contents = matches!(&failure, CallFailure::Rejected(text)
             if text.contains("InvalidMessageContents") || text.contains("InvalidParameterValue"));
         (!is_contents)
             .then(|| aws_call_failed(&format!("call sqs:SendMessage on {}", self.url), &failure))
@@ -276,16 +276,16 @@ fn retention(attributes: &Attributes) -> Option<Duration> {
 }
 
 fn depth(attributes: &Attributes) -> QueueDepth {
-    let of = |name| number(attributes, &name).unwrap_or(0);
+    let count = |name| number(attributes, &name).unwrap_or(0);
     QueueDepth {
-        visible: of(QueueAttributeName::ApproximateNumberOfMessages),
-        in_flight: of(QueueAttributeName::ApproximateNumberOfMessagesNotVisible),
-        delayed: of(QueueAttributeName::ApproximateNumberOfMessagesDelayed),
+        visible: count(QueueAttributeName::ApproximateNumberOfMessages),
+        in_flight: count(QueueAttributeName::ApproximateNumberOfMessagesNotVisible),
+        delayed: count(QueueAttributeName::ApproximateNumberOfMessagesDelayed),
         exempt: 0,
     }
 }
 
-fn facts(attributes: &Attributes, dead_letters: Option<Duration>) -> Option<QueueFacts> {
+fn queue_facts(attributes: &Attributes, dead_letters: Option<Duration>) -> Option<QueueFacts> {
     let max_message = number(attributes, &QueueAttributeName::MaximumMessageSize)?;
     Some(QueueFacts {
         retention: Retention {

@@ -23,7 +23,7 @@ pub(super) struct SendEntry {
 }
 
 /// Builds the batch entry for a message that has already been validated.
-pub(super) fn of(message: &Message) -> SendEntry {
+pub(super) fn to_entry(message: &Message) -> SendEntry {
     let mut request = SendMessageBatchRequestEntry::builder()
         .message_deduplication_id(&message.deduplication_id)
         .message_group_id(&message.group_id);
@@ -45,8 +45,8 @@ pub(super) fn of(message: &Message) -> SendEntry {
 
 impl SendEntry {
     /// Builds the request entry, using its index in the batch as its id.
-    pub(super) fn request(&self, place: usize) -> Option<SendMessageBatchRequestEntry> {
-        self.request.clone().id(place.to_string()).build().ok()
+    pub(super) fn request(&self, index: usize) -> Option<SendMessageBatchRequestEntry> {
+        self.request.clone().id(index.to_string()).build().ok()
     }
 
     /// Returns whether the MD5 digests that SQS returned match the message that was sent.

@@ -69,17 +69,19 @@ impl S3Error {
     /// Classifies the error. `server` is the name of S3 in the message.
     pub fn classify(&self, server: &str) -> ReadError {
         match self {
-            Self::Invalid(message) => ReadError::Unfit(message.clone()),
+            Self::Invalid(message) => ReadError::Unusable(message.clone()),
             Self::Unreachable(cause) => {
-                ReadError::away(format!("{server} is unreachable: {cause}"))
+                ReadError::unavailable(format!("{server} is unreachable: {cause}"))
             }
-            Self::CutOff => ReadError::away(format!("the response from {server} was cut off")),
+            Self::CutOff => {
+                ReadError::unavailable(format!("the response from {server} was cut off"))
+            }
             Self::Rejected {
                 status,
                 code,
                 message,
                 ..
-            } => ReadError::of(*status, code.as_deref(), message.as_deref()),
+            } => ReadError::from_response(*status, code.as_deref(), message.as_deref()),
         }
     }
 }

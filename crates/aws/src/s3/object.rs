@@ -36,10 +36,10 @@ impl S3Object {
     /// Parses `BUCKET/KEY`.
     pub fn parse(path: &str) -> Result<Self, ReadError> {
         let (bucket, key) = path.split_once('/').unwrap_or_default();
-        let fits = |b: u8| b.is_ascii_lowercase() || b.is_ascii_digit() || b"-._".contains(&b);
-        if bucket.is_empty() || key.is_empty() || !bucket.bytes().all(fits) {
-            let what = "the S3 location is invalid\nhint: use s3://BUCKET/KEY, with a lower-case bucket name";
-            return Err(ReadError::Unfit(what.into()));
+        let matches = |b: u8| b.is_ascii_lowercase() || b.is_ascii_digit() || b"-._".contains(&b);
+        if bucket.is_empty() || key.is_empty() || !bucket.bytes().all(matches) {
+            let message = "the S3 location is invalid\nhint: use s3://BUCKET/KEY, with a lower-case bucket name";
+            return Err(ReadError::Unusable(message.into()));
         }
         Ok(Self {
             bucket: bucket.to_owned(),
@@ -61,9 +61,9 @@ impl S3Object {
                 GetResult::InRegion(region) => self.region = Some(region),
             }
         }
-        let what =
+        let message =
             "S3 keeps redirecting to another region\nhint: set AWS_REGION to the bucket's region";
-        Err(ReadError::Unfit(what.into()))
+        Err(ReadError::Unusable(message.into()))
     }
 
     async fn get(&self, session: &ReadSession<'_>) -> Result<GetResult, ReadError> {
@@ -102,10 +102,10 @@ fn classify(error: &S3Error, requested_region: &str) -> Result<GetResult, ReadEr
         }
     }
     Err(match (error.classify("S3"), error.code()) {
-        (_, Some((_, code @ ("NoSuchKey" | "NoSuchBucket")))) => ReadError::Unfit(format!(
+        (_, Some((_, code @ ("NoSuchKey" | "NoSuchBucket")))) => ReadError::Unusable(format!(
             "there is no such object ({code})\nhint: check the bucket and the key, which are case-sensitive"
         )),
-        (ReadError::Failed(denial), Some((_, "AccessDenied"))) => ReadError::Unfit(format!(
+        (ReadError::Failed(denial), Some((_, "AccessDenied"))) => ReadError::Unusable(format!(
             "{denial}\nhint: check that the object exists and that this process's IAM role is allowed \
              s3:GetObject; without s3:ListBucket, S3 also reports a missing object as AccessDenied"
         )),
@@ -119,7 +119,7 @@ mod tests {
     use crate::endpoint::bucket_url;
 
     #[test]
-    fn a_bucket_is_a_label_of_the_host_where_it_can_be() {
+    fn virtual_hosted_urls_are_used_where_possible() {
         let url = |path| {
             let object = S3Object::parse(path).unwrap();
             let (url, name) = object.directory_and_name(&bucket_url("s3.host", &object.bucket));
@@ -133,10 +133,10 @@ mod tests {
     }
 
     #[test]
-    fn what_names_no_object_is_refused_with_the_form() {
+    fn an_invalid_location_is_rejected_with_the_expected_format() {
         for path in ["", "b", "b/", "/k", "Bucket/k", "host#/k"] {
-            let said = S3Object::parse(path).unwrap_err().to_string();
-            assert!(said.contains("s3://BUCKET/KEY"), "{path}");
+            let message = S3Object::parse(path).unwrap_err().to_string();
+            assert!(message.contains("s3://BUCKET/KEY"), "{path}");
         }
     }
 

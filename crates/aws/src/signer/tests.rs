@@ -86,11 +86,15 @@ async fn headers(client: &Client, call: Call) -> BTreeMap<String, String> {
 
 /// Asserts that the second call has exactly the headers that the SDK would give it at the time `ms`.
 async fn assert_signed_at(ms: u64, first: Call, second: Call) {
-    let own = client(Config::builder().push_auth_scheme(CachingSigner::default()));
-    headers(&own, first).await;
+    let caching_client = client(Config::builder().push_auth_scheme(CachingSigner::default()));
+    headers(&caching_client, first).await;
     let expected = headers(&client(Config::builder()), Call { ms, ..second }).await;
     assert!(expected.contains_key(AUTHORIZATION));
-    assert_eq!(headers(&own, second).await, expected, "{second:?}");
+    assert_eq!(
+        headers(&caching_client, second).await,
+        expected,
+        "{second:?}"
+    );
 }
 
 #[tokio::test]

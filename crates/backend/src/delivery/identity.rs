@@ -104,7 +104,7 @@ impl EventKey {
     /// `content` is `None` if the id alone identifies the event. `first_at` is the time of the first claim, and is set
     /// if only the content identifies the event, because identical content counts as a new event after the claim has
     /// expired.
-    pub fn effect(
+    pub fn idempotency_key(
         &self,
         content: Option<Fingerprint>,
         generation: u32,

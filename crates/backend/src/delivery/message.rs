@@ -24,7 +24,7 @@ use super::{CarriedSecret, Delivery, Event, EventKey, EventPart, redact};
 const MAX_CONTEXT: usize = 8 * 1024;
 
 /// The minimum space for headers in the `hookgate` attribute, in bytes, regardless of the length of the path and query.
-const HEADERS_AT_LEAST: usize = 1024;
+const MIN_HEADER_BYTES: usize = 1024;
 
 /// The inputs from which a queue message is built.
 #[derive(Debug, Clone)]
@@ -44,7 +44,7 @@ pub struct Envelope<'a> {
     /// Starts at 0 and increases each time the event is deliberately sent again.
     pub generation: u32,
     /// The idempotency key that consumers use to process the event only once.
-    pub effect: String,
+    pub idempotency_key: String,
     /// The warnings for consumers.
     pub flags: Flags,
     /// The headers that carry this source's signatures.
@@ -158,7 +158,7 @@ impl Envelope<'_> {
         ];
         message.edit_context(|context| {
             context.insert("generation".into(), self.generation.into());
-            context.insert("effect".into(), self.effect.as_str().into());
+            context.insert("effect".into(), self.idempotency_key.as_str().into());
             if let Some(serde_json::Value::Array(flags)) = context.get_mut("flags") {
                 for (is_set, flag) in added {
                     if is_set && !flags.iter().any(|known| known == flag) {
@@ -182,7 +182,7 @@ impl Envelope<'_> {
 
     /// Builds the JSON of the `hookgate` attribute in one pass. Headers that would exceed the size limit are omitted.
     fn context(&self, encoding: Encoding) -> String {
-        const LONGEST_END: &str = r#"],"flags":["possible-duplicate","same-id","same-content","headers-cut","metadata-only","spilled"]}"#;
+        const LONGEST_SUFFIX: &str = r#"],"flags":["possible-duplicate","same-id","same-content","headers-cut","metadata-only","spilled"]}"#;
         let event = self.event;
         let delivery = self.delivery;
         let sequence = event.sequence.as_deref().and_then(carried);
@@ -212,7 +212,7 @@ impl Envelope<'_> {
                 version: self.plugin_version.into(),
             },
             generation: self.generation,
-            effect: self.effect.as_str().into(),
+            effect: self.idempotency_key.as_str().into(),
             sequence: sequence.map(Cow::from),
             id,
             unsigned: unsigned
@@ -240,9 +240,9 @@ impl Envelope<'_> {
         self.write_kept_names(&mut json);
         // The path and query are part of the event's content and are never truncated. The limit applies only to the
         // headers.
-        let limit = MAX_CONTEXT.max(json.len() + HEADERS_AT_LEAST);
+        let limit = MAX_CONTEXT.max(json.len() + MIN_HEADER_BYTES);
         json.extend_from_slice(b",\"headers\":[");
-        let is_cut = self.write_headers(&mut json, limit - LONGEST_END.len());
+        let is_cut = self.write_headers(&mut json, limit - LONGEST_SUFFIX.len());
         let flags = [
             (self.flags.possible_duplicate, POSSIBLE_DUPLICATE),
             (self.flags.same_id, SAME_ID),
@@ -308,7 +308,7 @@ impl Envelope<'_> {
             for (name, value) in shown().filter(|(name, _)| self.is_kept(name)) {
                 write(json, name, value);
             }
-            limit = limit.max(json.len() + HEADERS_AT_LEAST);
+            limit = limit.max(json.len() + MIN_HEADER_BYTES);
         }
         // `Connection` can name further hop-by-hop headers (RFC 9110, 7.6.1).
         let hop_by_hop = headers.get_all(CONNECTION).iter();
@@ -355,8 +355,8 @@ fn header_text(value: &HeaderValue) -> Cow<'_, str> {
 /// Returns a provider's id unchanged if SQS accepts its characters and it is at most 1024 bytes long. Otherwise returns
 /// its digest.
 fn as_sent(id: &str) -> Option<Cow<'_, str>> {
-    const LONGEST: usize = 1024;
-    if id.len() <= LONGEST && is_queue_text(id.as_bytes()) {
+    const MAX_LENGTH: usize = 1024;
+    if id.len() <= MAX_LENGTH && is_queue_text(id.as_bytes()) {
         return Some(id.into()).filter(|_| !id.is_empty());
     }
     carried(id).map(Cow::Owned)

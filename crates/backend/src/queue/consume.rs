@@ -16,14 +16,14 @@ use crate::inspect::Retention;
 
 /// The maximum time for which a message can stay hidden after it was received (SQS API reference,
 /// ChangeMessageVisibility: 12 hours).
-pub const MOST_HIDDEN: Duration = Duration::from_hours(12);
+pub const MAX_VISIBILITY_TIMEOUT: Duration = Duration::from_hours(12);
 
 /// The maximum number of messages per receive request, and of entries per batch request (SQS quotas).
-pub const MOST_AT_ONCE: usize = 10;
+pub const MAX_BATCH_SIZE: usize = 10;
 
 /// How long a receive attempt id is remembered (SQS API reference, ReceiveMessage, `ReceiveRequestAttemptId`: 5
 /// minutes).
-pub const ATTEMPT_KEPT: Duration = Duration::from_mins(5);
+pub const ATTEMPT_RETENTION: Duration = Duration::from_mins(5);
 
 /// Identifies the event queue or its dead-letter queue.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -102,7 +102,7 @@ impl QueuePolicy {
     }
 
     /// Returns the retention period of the given queue.
-    pub fn kept(&self, queue: QueueId) -> Duration {
+    pub fn retention_for(&self, queue: QueueId) -> Duration {
         match queue {
             QueueId::Events => self.retention,
             QueueId::Dead => self.dead_retention,
@@ -187,7 +187,7 @@ pub struct ReceivedMessage {
     /// The receipt handle for deleting the message or changing its visibility.
     pub handle: ReceiptHandle,
     /// The message. Its `receives` count includes the current receipt.
-    pub held: StoredMessage,
+    pub stored: StoredMessage,
     /// When the message entered this queue, in milliseconds since the Unix epoch.
     pub since: u64,
     /// When the message was first received, in milliseconds since the Unix epoch.
@@ -254,7 +254,7 @@ pub trait Consume: Send + Sync + 'static {
     fn receive(
         &self,
         queue: QueueId,
-        asked: &ReceiveRequest,
+        request: &ReceiveRequest,
     ) -> impl Future<Output = Result<Vec<ReceivedMessage>, QueueError>> + Send;
 
     /// Durably deletes messages. A delete can be repeated with the same handle.
@@ -298,7 +298,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_handle_comes_back_from_its_text_and_only_for_its_queue() {
+    fn a_handle_round_trips_through_text_only_for_its_queue() {
         let handle = ReceiptHandle {
             queue: QueueId::Dead,
             sequence: 7,
@@ -307,13 +307,17 @@ mod tests {
         let text = handle.text();
         assert_eq!(ReceiptHandle::parse(&text, QueueId::Dead), Some(handle));
         assert_eq!(ReceiptHandle::parse(&text, QueueId::Events), None);
-        for odd in ["", "AQ", "?", &text[1..], &format!("{text}AA")] {
-            assert_eq!(ReceiptHandle::parse(odd, QueueId::Dead), None, "{odd}");
+        for invalid in ["", "AQ", "?", &text[1..], &format!("{text}AA")] {
+            assert_eq!(
+                ReceiptHandle::parse(invalid, QueueId::Dead),
+                None,
+                "{invalid}"
+            );
         }
     }
 
     #[test]
-    fn queues_are_known_by_their_names() {
+    fn queues_are_identified_by_their_names() {
         for id in QueueId::ALL {
             assert_eq!(QueueId::named(id.name()), Some(id));
         }

@@ -18,7 +18,7 @@ use crate::inspect::{Inspect, Inspection};
 pub struct MemoryQueue {
     clock: SharedClock,
     window: Duration,
-    held: Mutex<Messages>,
+    messages: Mutex<Messages>,
 }
 
 struct Messages {
@@ -26,7 +26,7 @@ struct Messages {
     /// The sequence number of the next message.
     next: u64,
     /// The maximum number of messages to keep.
-    most: usize,
+    capacity: usize,
     /// When each deduplication id was first sent, in milliseconds since the Unix epoch.
     sent_at: HashMap<String, u64>,
 }
@@ -37,42 +37,42 @@ impl MemoryQueue {
         Self {
             clock,
             window,
-            held: Mutex::new(Messages {
+            messages: Mutex::new(Messages {
                 all: VecDeque::new(),
                 next: 1,
-                most: usize::MAX,
+                capacity: usize::MAX,
                 sent_at: HashMap::new(),
             }),
         }
     }
 
-    /// Creates an empty queue that keeps up to `most` messages. When it is full, it evicts the oldest message and
+    /// Creates an empty queue that keeps up to `capacity` messages. When it is full, it evicts the oldest message and
     /// forgets that message's deduplication id.
-    pub fn keeping(clock: SharedClock, window: Duration, most: usize) -> Self {
+    pub fn bounded(clock: SharedClock, window: Duration, capacity: usize) -> Self {
         let queue = Self::new(clock, window);
-        *queue.held() = Messages {
-            all: VecDeque::with_capacity(most),
+        *queue.lock() = Messages {
+            all: VecDeque::with_capacity(capacity),
             next: 1,
-            most,
-            sent_at: HashMap::with_capacity(most + 1),
+            capacity,
+            sent_at: HashMap::with_capacity(capacity + 1),
         };
         queue
     }
 
     /// Returns all messages in order.
     pub fn messages(&self) -> Vec<StoredMessage> {
-        self.held().all.iter().cloned().collect()
+        self.lock().all.iter().cloned().collect()
     }
 
-    fn held(&self) -> MutexGuard<'_, Messages> {
-        self.held.lock().unwrap_or_else(PoisonError::into_inner)
+    fn lock(&self) -> MutexGuard<'_, Messages> {
+        self.messages.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 impl Messages {
     /// Appends a message. If the queue was full, returns the message that was evicted.
     fn add(&mut self, now: u64, message: Message) -> Option<StoredMessage> {
-        let oldest = (self.all.len() == self.most).then(|| self.all.pop_front());
+        let oldest = (self.all.len() == self.capacity).then(|| self.all.pop_front());
         let oldest = oldest.flatten();
         if let Some(oldest) = &oldest {
             let id = &oldest.message.deduplication_id;
@@ -106,18 +106,18 @@ impl EventQueue for MemoryQueue {
         // share.
         let mut copy = message.clone();
         copy.body = Bytes::copy_from_slice(&message.body);
-        let mut held = self.held();
+        let mut messages = self.lock();
         if !lease.is_running() {
             return Err(QueueError::LeaseEnded);
         }
         let now = self.clock.wall_ms();
         let window = millis(self.window);
-        let known = held.sent_at.get(&message.deduplication_id);
+        let known = messages.sent_at.get(&message.deduplication_id);
         if known.is_some_and(|sent_at| now < sent_at + window) {
             return Ok(SendResult::Deduplicated);
         }
-        let forgotten = held.add(now, copy);
-        drop(held);
+        let forgotten = messages.add(now, copy);
+        drop(messages);
         drop(forgotten);
         Ok(SendResult::New)
     }
@@ -129,12 +129,15 @@ impl EventQueue for MemoryQueue {
 
 impl Browse for MemoryQueue {
     fn list(&self, after: u64, limit: usize) -> Result<Vec<StoredMessage>, QueueError> {
-        let held = self.held();
-        let behind = held.all.iter().filter(|held| held.sequence > after);
+        let messages = self.lock();
+        let behind = messages
+            .all
+            .iter()
+            .filter(|messages| messages.sequence > after);
         Ok(behind.take(limit).cloned().collect())
     }
 
     fn count(&self) -> Result<u64, QueueError> {
-        Ok(self.held().all.len() as u64)
+        Ok(self.lock().all.len() as u64)
     }
 }

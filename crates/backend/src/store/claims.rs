@@ -36,12 +36,12 @@ pub struct ClaimReport {
 }
 
 /// Reads a claim, forgetting it first if `forgets` is true. Only an accepted claim can be forgotten.
-pub async fn look(
+pub async fn inspect(
     store: &impl ClaimStore,
     key: &str,
     forgets: bool,
 ) -> Result<ClaimReport, StoreError> {
-    let found = store.look(key).await?;
+    let found = store.get_claim(key).await?;
     let accepted = found
         .as_ref()
         .filter(|claim| forgets && claim.state == ClaimState::Accepted);
@@ -51,13 +51,13 @@ pub async fn look(
             forgotten: false,
         });
     };
-    let asked = ReopenRequest {
+    let request = ReopenRequest {
         generation: accepted.generation,
         queue: None,
     };
-    let forgotten = store.forget(key, &asked).await?;
+    let forgotten = store.forget(key, &request).await?;
     Ok(ClaimReport {
-        claim: store.look(key).await?,
+        claim: store.get_claim(key).await?,
         forgotten,
     })
 }

@@ -34,8 +34,8 @@ impl Claims {
         if self.by_key.insert(key.to_owned(), claim).is_some() {
             return;
         }
-        if let Some((most, order)) = &mut self.order {
-            if order.len() == *most
+        if let Some((capacity, order)) = &mut self.order {
+            if order.len() == *capacity
                 && let Some(oldest) = order.pop_front()
             {
                 self.by_key.remove(&oldest);
@@ -48,16 +48,20 @@ impl Claims {
 impl MemoryStore {
     /// Creates an empty store with no capacity limit.
     pub fn new(clock: SharedClock) -> Self {
-        Self::of(clock, HashMap::new(), None)
+        Self::from_parts(clock, HashMap::new(), None)
     }
 
-    /// Creates an empty store that keeps up to `most` claims and evicts the oldest when it is full.
-    pub fn keeping(clock: SharedClock, most: usize) -> Self {
-        let order = VecDeque::with_capacity(most);
-        Self::of(clock, HashMap::with_capacity(most + 1), Some((most, order)))
+    /// Creates an empty store that keeps up to `capacity` claims and evicts the oldest when it is full.
+    pub fn bounded(clock: SharedClock, capacity: usize) -> Self {
+        let order = VecDeque::with_capacity(capacity);
+        Self::from_parts(
+            clock,
+            HashMap::with_capacity(capacity + 1),
+            Some((capacity, order)),
+        )
     }
 
-    fn of(
+    fn from_parts(
         clock: SharedClock,
         by_key: HashMap<String, Claim>,
         order: Option<(usize, VecDeque<String>)>,
@@ -70,7 +74,7 @@ impl MemoryStore {
 
     /// Returns a store that shares these claims but uses a different clock, to simulate gateways whose clocks differ.
     #[must_use]
-    pub fn judged_by(&self, clock: SharedClock) -> Self {
+    pub fn with_clock(&self, clock: SharedClock) -> Self {
         Self {
             clock,
             claims: Arc::clone(&self.claims),
@@ -105,10 +109,10 @@ impl ClaimStore for MemoryStore {
         if rules::settles(found, &settlement.claim, self.clock.wall_ms()) {
             claims.record(&settlement.key, settlement.claim.clone());
         }
-        Ok(Replication::Safely)
+        Ok(Replication::Durable)
     }
 
-    async fn release(&self, key: &str, token: ClaimToken, how: Release) -> Result<(), StoreError> {
+    async fn release(&self, key: &str, token: ClaimToken, mode: Release) -> Result<(), StoreError> {
         let mut claims = self.claims();
         let Some(found) = claims
             .by_key
@@ -117,22 +121,22 @@ impl ClaimStore for MemoryStore {
         else {
             return Ok(());
         };
-        match how {
+        match mode {
             Release::Delete => drop(claims.by_key.remove(key)),
             Release::EndLease => found.lease_until = 0,
         }
         Ok(())
     }
 
-    async fn forget(&self, key: &str, asked: &ReopenRequest) -> Result<bool, StoreError> {
+    async fn forget(&self, key: &str, request: &ReopenRequest) -> Result<bool, StoreError> {
         let mut claims = self.claims();
         let found = claims.by_key.get(key);
-        let next = rules::forget(found, asked, self.clock.wall_ms());
+        let next = rules::forget(found, request, self.clock.wall_ms());
         let forgotten = next.map(|next| claims.record(key, next));
         Ok(forgotten.is_some())
     }
 
-    async fn look(&self, key: &str) -> Result<Option<Claim>, StoreError> {
+    async fn get_claim(&self, key: &str) -> Result<Option<Claim>, StoreError> {
         let now = self.clock.wall_ms();
         Ok(self
             .claims()
@@ -165,8 +169,8 @@ mod tests {
     use crate::store::ContentDigests;
 
     #[tokio::test]
-    async fn a_store_that_keeps_so_many_claims_forgets_the_oldest() {
-        let store = MemoryStore::keeping(ManualClock::at(1_700_000_000_000), 2);
+    async fn a_bounded_store_evicts_the_oldest_claim() {
+        let store = MemoryStore::bounded(ManualClock::at(1_700_000_000_000), 2);
         for key in ["a", "b", "b", "c"] {
             let request = ClaimRequest {
                 key: key.to_owned(),
@@ -183,7 +187,7 @@ mod tests {
         }
         let mut kept = Vec::new();
         for key in ["a", "b", "c"] {
-            kept.push(store.look(key).await.unwrap().is_some());
+            kept.push(store.get_claim(key).await.unwrap().is_some());
         }
         assert_eq!(kept, [false, true, true]);
     }

@@ -12,19 +12,19 @@ pub(super) struct KeyLines(Box<[KeyLine]>);
 struct KeyLine {
     name: Box<str>,
     line: usize,
-    below: KeyLines,
+    children: KeyLines,
 }
 
 impl KeyLines {
     /// Indexes a table. `line_of` converts a byte offset to a line number.
-    pub(super) fn of(table: &DeTable<'_>, line_of: &impl Fn(usize) -> usize) -> Self {
+    pub(super) fn new(table: &DeTable<'_>, line_of: &impl Fn(usize) -> usize) -> Self {
         let mut keys = Vec::with_capacity(table.len());
         for (key, value) in table {
             let name: &str = key.get_ref();
             keys.push(KeyLine {
                 name: name.into(),
                 line: line_of(key.span().start),
-                below: Self::of_value(value.get_ref(), line_of),
+                children: Self::of_value(value.get_ref(), line_of),
             });
         }
         Self::sorted(keys)
@@ -32,7 +32,7 @@ impl KeyLines {
 
     fn of_value(value: &DeValue<'_>, line_of: &impl Fn(usize) -> usize) -> Self {
         if let DeValue::Table(table) = value {
-            return Self::of(table, line_of);
+            return Self::new(table, line_of);
         }
         let mut keys = Vec::new();
         for (index, element) in value.as_array().into_iter().flatten().enumerate() {
@@ -41,7 +41,7 @@ impl KeyLines {
                     // The name that `KeyPath::element` gives it.
                     name: format!("[{index}]").into(),
                     line: line_of(element.span().start),
-                    below: Self::of(table, line_of),
+                    children: Self::new(table, line_of),
                 });
             }
         }
@@ -66,7 +66,7 @@ impl KeyLines {
     pub(super) fn nearest(&self, path: &[String]) -> Option<usize> {
         let (name, rest) = path.split_first()?;
         let key = self.get(name)?;
-        key.below.nearest(rest).or(Some(key.line))
+        key.children.nearest(rest).or(Some(key.line))
     }
 
     /// Returns the first line with a key at or under `path`.
@@ -74,14 +74,14 @@ impl KeyLines {
         match path {
             [] => self.0.iter().map(KeyLine::first).min(),
             [name] => self.get(name).map(KeyLine::first),
-            [name, rest @ ..] => self.get(name)?.below.first_under(rest),
+            [name, rest @ ..] => self.get(name)?.children.first_under(rest),
         }
     }
 }
 
 impl KeyLine {
     fn first(&self) -> usize {
-        let below = self.below.0.iter().map(Self::first);
-        below.fold(self.line, usize::min)
+        let nested = self.children.0.iter().map(Self::first);
+        nested.fold(self.line, usize::min)
     }
 }

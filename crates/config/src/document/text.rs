@@ -21,8 +21,8 @@ pub(super) fn from_variable(
         )
         .hint("write it as env:NAME")
     } else {
-        let what = format!("the environment variable {name} is not set or is empty");
-        Problem::error(KeyPath::default(), what)
+        let message = format!("the environment variable {name} is not set or is empty");
+        Problem::error(KeyPath::default(), message)
             .hint("set the variable to the configuration's text, or specify a file")
     };
     problems.add(problem);
@@ -31,7 +31,7 @@ pub(super) fn from_variable(
 
 /// Returns the configuration text fetched from S3, or adds a problem and returns `None`.
 pub(super) fn from_s3(read: Result<Vec<u8>, String>, problems: &mut Problems) -> Option<String> {
-    let read = read.map_err(|why| problems.add(Problem::error(KeyPath::default(), why)));
+    let read = read.map_err(|reason| problems.add(Problem::error(KeyPath::default(), reason)));
     from_file(Ok(read.ok()?), None, problems)
 }
 

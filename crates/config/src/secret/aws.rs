@@ -79,7 +79,7 @@ mod tests {
     }
 
     #[test]
-    fn a_reference_is_shown_as_it_was_meant_and_an_empty_part_makes_none() {
+    fn references_are_displayed_normalized_and_empty_parts_are_rejected() {
         let shown = |text| SecretRef::parse(text).map(|at| at.to_string());
         let arn = "secretsmanager:arn:aws:secretsmanager:eu-west-1:1:secret:a-AbCdEf#b#c";
         assert_eq!(shown(arn).unwrap(), arn);
@@ -99,7 +99,7 @@ mod tests {
     }
 
     #[test]
-    fn a_key_without_text_is_refused_with_the_cause() {
+    fn a_key_without_text_is_rejected_with_the_cause() {
         for (text, cause) in [
             ("plain", "not a JSON object"),
             (r#"{"K": "a"}"#, "keys are case-sensitive"),
@@ -110,10 +110,10 @@ mod tests {
     }
 
     #[test]
-    fn a_program_that_fetches_nothing_says_what_to_write_instead() {
-        let said = SecretRef::parse("ssm:/a")
+    fn a_program_without_secret_fetching_suggests_an_alternative() {
+        let message = SecretRef::parse("ssm:/a")
             .unwrap()
             .read(&ProcessEnvironment);
-        assert!(said.unwrap_err().contains("`env:NAME` or `file:PATH`"));
+        assert!(message.unwrap_err().contains("`env:NAME` or `file:PATH`"));
     }
 }

@@ -4,7 +4,7 @@
 //! that contains no part of the value.
 
 /// Returns a description of the first likely mistake in a secret's value.
-pub(super) fn of(value: &[u8]) -> Option<&'static str> {
+pub(super) fn check(value: &[u8]) -> Option<&'static str> {
     if is_utf16(value) {
         return Some("the value is encoded as UTF-16, with two bytes per character");
     }
@@ -96,7 +96,7 @@ mod tests {
     const SECRET: &str = "an-ordinary-secret-0123456789";
 
     #[test]
-    fn what_editors_and_shells_add_to_a_secret_is_told_and_its_value_is_not() {
+    fn editor_and_shell_artifacts_are_reported_without_the_secret() {
         let utf16 = |endian: fn(u16) -> [u8; 2]| -> Vec<u8> {
             format!("\u{feff}{SECRET}")
                 .encode_utf16()
@@ -136,14 +136,14 @@ mod tests {
             (format!("export webhook={SECRET}").into(), "NAME=value"),
         ];
         for (value, expected) in odd {
-            let said = of(value).unwrap_or_default();
-            assert!(said.contains(expected), "{value:?}: {said}");
-            assert!(!said.contains("ordinary"));
+            let message = check(value).unwrap_or_default();
+            assert!(message.contains(expected), "{value:?}: {message}");
+            assert!(!message.contains("ordinary"));
         }
     }
 
     #[test]
-    fn what_secrets_look_like_is_not_odd() {
+    fn typical_secrets_get_no_warning() {
         let plain: &[&[u8]] = &[
             SECRET.as_bytes(),
             b"",
@@ -161,7 +161,7 @@ mod tests {
             b"-----BEGIN PUBLIC KEY-----\nMCow\n-----END PUBLIC KEY-----",
         ];
         for value in plain {
-            assert_eq!(of(value), None, "{value:?}");
+            assert_eq!(check(value), None, "{value:?}");
         }
     }
 }

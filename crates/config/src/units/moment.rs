@@ -137,12 +137,12 @@ fn to_utc(local: u64, zone: &str) -> Option<u64> {
         None if digits.len() == 4 => digits.split_at_checked(2)?,
         None => (digits, "00"),
     };
-    let below = |text: &str, limit| {
+    let parse_below = |text: &str, limit| {
         text.parse::<u64>()
             .ok()
             .filter(|number| is_digits(text) && text.len() <= 2 && *number < limit)
     };
-    let shift = (below(hours, 24)? * 60 + below(minutes, 60)?) * MINUTE;
+    let shift = (parse_below(hours, 24)? * 60 + parse_below(minutes, 60)?) * MINUTE;
     Some(if offset.starts_with('-') {
         local + shift
     } else {

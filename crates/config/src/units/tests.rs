@@ -83,7 +83,7 @@ fn a_capital_m_keeps_its_meanings_and_gets_a_warning() {
 #[test]
 fn a_printed_duration_is_read_back() {
     for duration in (0..18).map(|power| Duration::from_nanos(11_u64.pow(power))) {
-        assert_eq!(parse_duration(&shown(duration)), Some(duration));
+        assert_eq!(parse_duration(&format_duration(duration)), Some(duration));
     }
 }
 

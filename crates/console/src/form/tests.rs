@@ -38,7 +38,10 @@ fn submitting_a_form_as_it_is_shown_changes_nothing() {
     let pairs = inputs().into_iter().map(|input| {
         (
             input.name(),
-            input.shown(&settings).concat().replace('\n', "\r\n"),
+            input
+                .display_values(&settings)
+                .concat()
+                .replace('\n', "\r\n"),
         )
     });
     let form = form_urlencoded::Serializer::new(String::new())

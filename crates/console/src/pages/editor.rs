@@ -125,7 +125,7 @@ fn page<F: ObjectForm>(
     let form = Form {
         settings: &draft.settings,
         hidden,
-        back: Some(page_url::<F>(visit, &visit.object)),
+        back_url: Some(page_url::<F>(visit, &visit.object)),
         ..Form::new(
             &draft.sections,
             &button,

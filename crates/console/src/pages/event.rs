@@ -15,7 +15,7 @@ use crate::view::payload;
 use crate::visit::{Visit, link, segment, with_query};
 
 /// The number of entries that are shown at each end of a long timeline.
-const EACH_END: usize = 50;
+const ENTRIES_AT_EACH_END: usize = 50;
 
 pub(super) async fn timeline(visit: &Visit, delivery: &str) -> Result<Timeline> {
     visit
@@ -35,12 +35,15 @@ pub(super) fn outcome(entry: &TimelineEntry) -> Markup {
 
 fn entries(timeline: &Timeline) -> Markup {
     let all = &timeline.entries;
-    let omitted = timeline.entries.len().saturating_sub(2 * EACH_END);
+    let omitted = timeline
+        .entries
+        .len()
+        .saturating_sub(2 * ENTRIES_AT_EACH_END);
     html! {
         ol.timeline {
             @for (index, entry) in all.iter().enumerate() {
-                @if omitted > 0 && index == EACH_END { li.muted { (count(omitted as u64, "step")) " not shown" } }
-                @if !(EACH_END..EACH_END + omitted).contains(&index) {
+                @if omitted > 0 && index == ENTRIES_AT_EACH_END { li.muted { (count(omitted as u64, "step")) " not shown" } }
+                @if !(ENTRIES_AT_EACH_END..ENTRIES_AT_EACH_END + omitted).contains(&index) {
                     li {
                         (badge(&entry.kind))
                         @if let Some(destination) = &entry.destination { bdi { (destination) } }

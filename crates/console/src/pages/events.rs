@@ -88,14 +88,14 @@ pub(super) fn rows(visit: &Visit, events: &[Event]) -> Markup {
     )
 }
 
-fn results(visit: &Visit, events: &List<Event>, given: &[(&str, &str)]) -> Markup {
+fn results(visit: &Visit, events: &List<Event>, filter_fields: &[(&str, &str)]) -> Markup {
     html! {
         @for warning in &events.warnings { (finding("warn", warning)) }
         (gaps(&events.gaps))
         div.card.flush {
             @if !events.items.is_empty() {
                 (rows(visit, &events.items))
-            } @else if given.is_empty() {
+            } @else if filter_fields.is_empty() {
                 (empty("No events yet", html! {
                     "Events appear here when a source accepts them. If a provider has sent one, look at the "
                     a href=(visit.link("/rejections")) { "rejections" } "."
@@ -104,32 +104,32 @@ fn results(visit: &Visit, events: &List<Event>, given: &[(&str, &str)]) -> Marku
                 (empty("No event matches", "Values must match exactly, except that a type may end with *. Remove a filter, or widen the period."))
             }
         }
-        (pager(visit, "/events", given, events.next.as_deref()))
+        (pager(visit, "/events", filter_fields, events.next.as_deref()))
     }
 }
 
 pub(crate) async fn list(visit: Arc<Visit>) -> Result<Reply> {
-    let given = visit.fields.select(&FILTER);
+    let filter_fields = visit.fields.select(&FILTER);
     let is_live = visit.fields.get("live").is_some();
-    let events: Result<List<Event>> = visit.get(&page_of(&visit, "/events", &given)).await;
+    let events: Result<List<Event>> = visit.get(&page_of(&visit, "/events", &filter_fields)).await;
     let body = html! {
         (form(&visit))
         div data-refresh=[is_live.then_some(2)] {
             @match &events {
-                Ok(events) => (results(&visit, events, &given)),
+                Ok(events) => (results(&visit, events, &filter_fields)),
                 Err(problem) => (problem),
             }
         }
     };
-    let own = visit.link("/events");
+    let events_url = visit.link("/events");
     let actions = html! {
         @if visit.tenant.is_some() && visit.can_act() && events.is_ok() {
-            a.button href=(with_query(&visit.link("/replays/new"), &given)) { "Replay these…" }
+            a.button href=(with_query(&visit.link("/replays/new"), &filter_fields)) { "Replay these…" }
         }
         @if is_live {
-            a.button.live href=(with_query(&own, &given)) { "Stop live tail" }
+            a.button.live href=(with_query(&events_url, &filter_fields)) { "Stop live tail" }
         } @else {
-            a.button href=(with_query(&own, &[&given[..], &[("live", "1")]].concat())) { "Live tail" }
+            a.button href=(with_query(&events_url, &[&filter_fields[..], &[("live", "1")]].concat())) { "Live tail" }
         }
     };
     Page::new("Events", body)

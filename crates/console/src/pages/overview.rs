@@ -135,8 +135,8 @@ fn attention(
     backlogs: &Result<List<Backlog>>,
     keys: &Result<List<ParkedKey>>,
 ) -> Markup {
-    let mut troubled = destinations::combine(health, backlogs);
-    troubled
+    let mut unhealthy = destinations::combine(health, backlogs);
+    unhealthy
         .retain(|destination| matches!(destination.state(), "failing" | "rate-limited" | "paused"));
     let rejecting: Vec<_> = health
         .iter()
@@ -146,7 +146,7 @@ fn attention(
     let parked: Vec<_> = keys.iter().flat_map(|keys| &keys.items).collect();
     let more = [
         (
-            troubled.len() > MAX_SHOWN,
+            unhealthy.len() > MAX_SHOWN,
             "/destinations",
             "More destinations",
         ),
@@ -164,7 +164,7 @@ fn attention(
     html! {
         section.card.attention {
             h2 { "Needs attention" }
-            @if troubled.is_empty() && rejecting.is_empty() && parked.is_empty() {
+            @if unhealthy.is_empty() && rejecting.is_empty() && parked.is_empty() {
                 p.muted {
                     @if health.is_err() || keys.is_err() {
                         "This list is incomplete, for the reason above."
@@ -176,7 +176,7 @@ fn attention(
                 }
             } @else {
                 ul {
-                    @for destination in troubled.iter().take(MAX_SHOWN) { (destination_item(visit, destination)) }
+                    @for destination in unhealthy.iter().take(MAX_SHOWN) { (destination_item(visit, destination)) }
                     @for key in parked { (key_item(visit, key)) }
                     @for source in rejecting.iter().take(MAX_SHOWN) { (source_item(visit, source)) }
                 }

@@ -96,8 +96,8 @@ fn form(
 }
 
 fn selection(visit: &Visit) -> BTreeMap<&'static str, String> {
-    let given = visit.fields.select(&events::FILTER).into_iter();
-    given
+    let filter_fields = visit.fields.select(&events::FILTER).into_iter();
+    filter_fields
         .map(|(name, value)| (name, value.to_owned()))
         .collect()
 }

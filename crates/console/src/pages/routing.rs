@@ -82,8 +82,8 @@ pub(crate) struct RouteForm;
 
 /// Returns the tenant's destinations, and for an admin also the global ones.
 async fn destinations(visit: &Visit) -> Result<Vec<String>> {
-    let own: List<TenantObject> = visit.get("/destinations").await?;
-    let mut names: Vec<_> = own
+    let tenant_destinations: List<TenantObject> = visit.get("/destinations").await?;
+    let mut names: Vec<_> = tenant_destinations
         .items
         .into_iter()
         .map(|destination| destination.name)

@@ -251,7 +251,7 @@ async fn rotation_page(visit: &Visit, problem: Option<&Problem>) -> Result<Reply
     let form = Form {
         settings: &json!({ "overlap": "24h" }),
         hidden: vec![("secret", &secret.name)],
-        back: Some(visit.link(&source_path(visit))),
+        back_url: Some(visit.link(&source_path(visit))),
         ..Form::new(
             &sections,
             "Rotate",

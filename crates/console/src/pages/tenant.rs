@@ -20,7 +20,7 @@ fn new_page(visit: &Visit, problem: Option<&Problem>) -> Result<Reply> {
     visit.require(visit.is_admin())?;
     let sections = [Section::open([Input::object_name().example("acme")])];
     let form = Form {
-        back: Some(link(None, "/tenants")),
+        back_url: Some(link(None, "/tenants")),
         ..Form::new(
             &sections,
             "Add the tenant",

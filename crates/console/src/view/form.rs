@@ -19,7 +19,7 @@ pub(crate) struct Form<'a> {
     pub hidden: Vec<(&'a str, &'a str)>,
     pub button: &'a str,
     /// The page to which "Cancel" leads.
-    pub back: Option<String>,
+    pub back_url: Option<String>,
 }
 
 /// One input with its state.
@@ -163,7 +163,7 @@ impl<'a> Form<'a> {
             rejected,
             hidden: Vec::new(),
             button,
-            back: None,
+            back_url: None,
         }
     }
 
@@ -185,7 +185,7 @@ impl<'a> Form<'a> {
             id,
             values: match submitted {
                 Some(fields) => fields.all(&input.name()).map(str::to_owned).collect(),
-                None => input.shown(self.settings),
+                None => input.display_values(self.settings),
             },
             stored: input.value(self.settings),
             submitted,
@@ -242,7 +242,7 @@ impl Render for Form<'_> {
                     }
                     div.actions {
                         button.button.primary { (self.button) }
-                        @if let Some(back) = &self.back { a.button href=(back) { "Cancel" } }
+                        @if let Some(back) = &self.back_url { a.button href=(back) { "Cancel" } }
                     }
                 }
             }

@@ -75,7 +75,7 @@ impl Page {
         }
     }
 
-    fn of_problem(problem: &Problem) -> Self {
+    fn from_problem(problem: &Problem) -> Self {
         let title = problem.status().canonical_reason().unwrap_or("Error");
         let body = html! { (problem) p { a href="/console" { "Go to the overview" } } };
         Self {
@@ -125,7 +125,7 @@ pub(crate) fn bare(page: &Page) -> Response {
 }
 
 pub(crate) fn bare_problem(problem: &Problem) -> Response {
-    bare(&Page::of_problem(problem))
+    bare(&Page::from_problem(problem))
 }
 
 fn sidebar(visit: &Visit, section: &str) -> Markup {
@@ -174,7 +174,7 @@ pub(crate) fn respond(visit: &Visit, section: &str, reply: Result<Reply>) -> Res
             ];
             return (headers, content).into_response();
         }
-        Err(problem) => Page::of_problem(&problem),
+        Err(problem) => Page::from_problem(&problem),
     };
     let body = html! {
         body {

@@ -40,7 +40,7 @@ fn bearer_token(headers: &HeaderMap) -> Option<TokenDigest> {
         .split_once(' ')?;
     scheme
         .eq_ignore_ascii_case("bearer")
-        .then(|| TokenDigest::of(token.trim().as_bytes()))
+        .then(|| TokenDigest::new(token.trim().as_bytes()))
 }
 
 pub(super) async fn authenticate(

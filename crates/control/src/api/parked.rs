@@ -59,7 +59,7 @@ struct KeyFilter {
 }
 
 impl KeyFilter {
-    fn within(self, scope: &TenantScope, after: Option<String>) -> ApiResult<ParkedRequest> {
+    fn restrict_to(self, scope: &TenantScope, after: Option<String>) -> ApiResult<ParkedRequest> {
         check_terms([
             ("key", &self.key),
             ("source", &self.source),
@@ -154,7 +154,7 @@ async fn list_parked_keys(
     let request = ParkedRequest {
         limit: paging.limit()?.min(MAX_KEYS),
         events: filter.key.as_ref().map_or(0, |_| MAX_EVENTS),
-        ..filter.within(&tenant.scope, paging.after)?
+        ..filter.restrict_to(&tenant.scope, paging.after)?
     };
     parked(&tenant, request).await
 }
@@ -175,14 +175,14 @@ async fn change_parked_keys(
     call: Call,
     JsonBody(change): JsonBody<ParkedChange>,
 ) -> ApiResult<Response> {
-    let (who, reason) = tenant.scope.signature(change.reason)?;
+    let (actor, reason) = tenant.scope.signature(change.reason)?;
     let mut request = ParkedRequest {
         action: Some(change.action),
         is_dry_run: call.is_dry_run,
         rate: change.rate.map_or(0, |rate| rate.per_second),
-        who,
+        actor,
         reason,
-        ..change.filter.within(&tenant.scope, change.after)?
+        ..change.filter.restrict_to(&tenant.scope, change.after)?
     };
     if let Some(names) = &mut request.destinations
         && tenant.scope.is_restricted()

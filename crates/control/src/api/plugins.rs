@@ -15,7 +15,7 @@ use utoipa_axum::routes;
 
 use super::extract::{JsonBody, Preconditions, QueryParameters, call, read_body};
 use super::reply;
-use super::state::{ApiState, loading, turn};
+use super::state::{ApiState, loading, wait_for_turn};
 use crate::follower::Awaited;
 use crate::operations::Control;
 use crate::operations::plugins::{Plugin, PluginCall, Rollback};
@@ -72,7 +72,7 @@ async fn change<T: Send + 'static>(
     state: &Arc<ApiState>,
     operation: impl FnOnce(&Control) -> ApiResult<T> + Send + 'static,
 ) -> ApiResult<T> {
-    let _turn = turn(state.plugin_lock.lock()).await?;
+    let _guard = wait_for_turn(state.plugin_lock.lock()).await?;
     if !state.follower.check(Awaited::AllPlugins).await {
         return Err(loading());
     }

@@ -46,7 +46,7 @@ impl SignIn<'_> {
 
     /// Starts a session with a token.
     pub async fn with_token(&self, token: &str, peer: IpAddr) -> Result<Session, ProblemDetails> {
-        let token = TokenDigest::of(token.as_bytes());
+        let token = TokenDigest::new(token.as_bytes());
         let actor = authenticate(self.0, token, peer).await?;
         self.0.throttles.admit_sign_in(token)?;
         Ok(self

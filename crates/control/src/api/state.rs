@@ -46,7 +46,7 @@ pub(super) struct ApiState {
 }
 
 /// Waits for a lock or a permit, for a limited time.
-pub(super) async fn turn<T>(waiting: impl Future<Output = T>) -> ApiResult<T> {
+pub(super) async fn wait_for_turn<T>(waiting: impl Future<Output = T>) -> ApiResult<T> {
     timeout(MAX_WAIT, waiting).await.map_err(|_| {
         ApiError::new(
             StatusCode::SERVICE_UNAVAILABLE,
@@ -97,7 +97,7 @@ impl ApiState {
             return Ok(None);
         };
         let permits = self.limits.of_tenant(tenant, purpose);
-        Ok(turn(permits.acquire_owned()).await?.ok())
+        Ok(wait_for_turn(permits.acquire_owned()).await?.ok())
     }
 
     /// Like [`Self::run`], for the lookup of a credential. The request limits apply only after it, so a tenant's lookups wait
@@ -122,7 +122,7 @@ impl ApiState {
         permits: &Arc<Semaphore>,
         operation: impl FnOnce(&Control) -> ApiResult<T> + Send + 'static,
     ) -> ApiResult<T> {
-        let permit = turn(Arc::clone(permits).acquire_owned()).await?;
+        let permit = wait_for_turn(Arc::clone(permits).acquire_owned()).await?;
         let state = Arc::clone(self);
         self.join(tokio::task::spawn_blocking(move || {
             let _permit = permit;
@@ -145,7 +145,7 @@ impl ApiState {
             _ => return result,
         };
         if let Some(line) = self.outage.failed(store) {
-            tracing::error!(target: LOG_TARGET, %error, left_out = line.left_out, "a request to the management API failed");
+            tracing::error!(target: LOG_TARGET, %error, left_out = line.suppressed, "a request to the management API failed");
         }
         result
     }
@@ -184,7 +184,7 @@ impl ApiState {
     /// Waits until no other request to this process is changing the tenant.
     pub async fn lock_tenant(&self, tenant: &str) -> ApiResult<MutexGuard<'_, ()>> {
         let lock = &self.locks[usize::from(self.hasher.hash_one(tenant).to_le_bytes()[0])];
-        turn(lock.lock()).await
+        wait_for_turn(lock.lock()).await
     }
 
     /// Like [`Self::change`], with the guard that [`Self::lock_tenant`] has returned.

@@ -41,7 +41,7 @@ struct ThrottleCounts {
     failed_logins: HashMap<IpAddr, u32>,
     requests: HashMap<RequestClass, u32>,
     /// The ids of the sessions and links that have been found to have ended. The store is not asked about them again.
-    ended: HashSet<String>,
+    ended_sessions: HashSet<String>,
     /// The tokens that have been valid, with their tenants. Behind a load balancer all clients have one address, and these
     /// must keep working.
     known: HashMap<TokenDigest, Option<String>>,
@@ -75,7 +75,7 @@ impl Throttles {
         if counts.window != now / WINDOW_SECONDS {
             (counts.window, counts.failed_logins, counts.requests) =
                 (now / WINDOW_SECONDS, HashMap::new(), HashMap::new());
-            counts.ended = HashSet::new();
+            counts.ended_sessions = HashSet::new();
         }
         (counts, WINDOW_SECONDS - now % WINDOW_SECONDS)
     }
@@ -116,13 +116,13 @@ impl Throttles {
     }
 
     pub fn has_ended(&self, ticket: &str) -> bool {
-        self.current().0.ended.contains(ticket)
+        self.current().0.ended_sessions.contains(ticket)
     }
 
     pub fn record_end(&self, ticket: String) {
         let (mut counts, _) = self.current();
-        if counts.ended.len() < MAX_REMEMBERED {
-            counts.ended.insert(ticket);
+        if counts.ended_sessions.len() < MAX_REMEMBERED {
+            counts.ended_sessions.insert(ticket);
         }
     }
 

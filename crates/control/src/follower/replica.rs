@@ -389,25 +389,25 @@ impl Replica {
             gauge.set(count.try_into().unwrap_or(i64::MAX));
         }
         self.metrics.version.set(self.head.version.cast_signed());
-        let troubles = self.troubles();
+        let problems = self.problems();
         let mut reported = self
             .status
-            .troubles
+            .problems
             .lock()
             .unwrap_or_else(PoisonError::into_inner);
-        for trouble in troubles
+        for problem in problems
             .iter()
-            .filter(|trouble| !reported.contains(trouble))
+            .filter(|problem| !reported.contains(problem))
         {
-            tracing::error!(target: LOG_TARGET, "{trouble}");
+            tracing::error!(target: LOG_TARGET, "{problem}");
         }
-        if troubles.is_empty() && !reported.is_empty() {
+        if problems.is_empty() && !reported.is_empty() {
             tracing::info!(target: LOG_TARGET, "all problems with the control store are resolved");
         }
-        *reported = troubles;
+        *reported = problems;
     }
 
-    fn troubles(&self) -> Vec<String> {
+    fn problems(&self) -> Vec<String> {
         let store = self.error.iter().map(|error| {
             format!("the control store cannot be read, so changes are not applied: {error}")
         });

@@ -152,7 +152,7 @@ pub struct ParkedRequest {
     /// The maximum number of events per second and key during a retry, or 0 for no limit.
     pub rate: u32,
     /// The author of the change, for the audit record.
-    pub who: String,
+    pub actor: String,
     /// The reason for the change, for the audit record.
     pub reason: String,
 }

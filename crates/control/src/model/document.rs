@@ -51,7 +51,7 @@ pub struct TenantConfig {
 impl TenantDocument {
     /// Converts a tenant of the configuration file, so that it can be shown. Keys that the API lacks are omitted, and the
     /// routes are numbered from 1.
-    pub fn of_file(tenant: &toml::Value) -> Self {
+    pub fn from_file(tenant: &toml::Value) -> Self {
         fn named<T: DeserializeOwned + Default>(
             table: Option<&toml::Value>,
         ) -> BTreeMap<String, T> {
@@ -140,15 +140,17 @@ impl TenantDocument {
     }
 
     fn all_secrets(&mut self) -> impl Iterator<Item = &mut Secret> {
-        let of_sources = self
+        let source_secrets = self
             .sources
             .values_mut()
             .flat_map(SourceSettings::secret_fields);
-        let of_destinations = self
+        let destination_secrets = self
             .destinations
             .values_mut()
             .flat_map(DestinationSettings::secret_fields);
-        of_sources.chain(of_destinations).map(|(_, secret)| secret)
+        source_secrets
+            .chain(destination_secrets)
+            .map(|(_, secret)| secret)
     }
 
     /// Removes the secrets that have expired or are no longer used. Returns the time at which the next one expires.

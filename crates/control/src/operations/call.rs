@@ -78,7 +78,7 @@ pub(crate) struct Outcome<T> {
 }
 
 impl<T: Serialize> Outcome<T> {
-    pub(super) fn of(value: T, managed_by: ManagedBy) -> Self {
+    pub(super) fn new(value: T, managed_by: ManagedBy) -> Self {
         Self {
             etag: etag(&value),
             value,

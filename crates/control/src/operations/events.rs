@@ -100,7 +100,7 @@ impl EventFilter {
             .collect()
     }
 
-    pub(crate) fn within(self, scope: &TenantScope, now: u64) -> ApiResult<Filter> {
+    pub(crate) fn restrict_to(self, scope: &TenantScope, now: u64) -> ApiResult<Filter> {
         let Period { since, until } = self.period(now);
         check_terms([
             ("source", &self.source),
@@ -206,7 +206,7 @@ fn tenant_name(source: &str) -> String {
 
 impl Event {
     /// `visible` is the result of [`TenantScope::visible`].
-    pub(crate) fn of(mut event: EventSummary, visible: Option<&[String]>) -> Self {
+    pub(crate) fn new(mut event: EventSummary, visible: Option<&[String]>) -> Self {
         let mut state = Some(event.state);
         if let Some(visible) = visible.filter(|_| !event.destinations.is_empty()) {
             event.destinations.retain(|name, _| visible.contains(name));
@@ -337,7 +337,7 @@ pub struct TimelineEntry {
 }
 
 impl TimelineEntry {
-    pub(crate) fn of(entry: history::TimelineEntry, scope: &TenantScope) -> Self {
+    pub(crate) fn new(entry: history::TimelineEntry, scope: &TenantScope) -> Self {
         // These details can name operators, other destinations, and the gateway's files or stores.
         let is_internal = match entry.what.as_str() {
             "rejected" => entry.status >= Some(500),
@@ -393,7 +393,7 @@ pub(crate) fn search(
 ) -> ApiResult<EventList> {
     let warnings = filter.warnings(now);
     let page = store.search(
-        &filter.within(scope, now)?,
+        &filter.restrict_to(scope, now)?,
         Order::NewestFirst,
         after,
         limit,
@@ -401,7 +401,7 @@ pub(crate) fn search(
     let visible = scope.visible();
     Ok(EventList {
         items: (page.events.into_iter())
-            .map(|event| Event::of(event, visible.as_deref()))
+            .map(|event| Event::new(event, visible.as_deref()))
             .collect(),
         next: page.next.map(|next| next.to_string()),
         gaps: gaps(&page.gaps),
@@ -431,10 +431,10 @@ pub(crate) fn timeline(
         source: source_name(&timeline.source),
         event: timeline
             .event
-            .map(|event| Event::of(event, visible.as_deref())),
+            .map(|event| Event::new(event, visible.as_deref())),
         request: timeline.payload.map(StoredRequest::from),
         entries: (timeline.entries.into_iter())
-            .map(|entry| TimelineEntry::of(entry, scope))
+            .map(|entry| TimelineEntry::new(entry, scope))
             .collect(),
         gaps: gaps(&timeline.gaps),
     })

@@ -22,7 +22,7 @@ use crate::time;
 const MAX_OBJECTS: usize = 100;
 
 fn shown<T: TenantObject>(actor: &Actor, object: T, managed_by: ManagedBy) -> Outcome<T> {
-    let mut outcome = Outcome::of(object, managed_by);
+    let mut outcome = Outcome::new(object, managed_by);
     if actor.role == Role::Tenant {
         outcome.value = for_tenant(&outcome.value);
     }
@@ -151,7 +151,7 @@ impl Control {
             }
             T::all(document).remove(name);
             Ok(Edit {
-                outcome: Outcome::of((), ManagedBy::Api),
+                outcome: Outcome::new((), ManagedBy::Api),
                 audit: self.audit_object::<T>(call, "delete", tenant, name),
                 checked: None,
             })

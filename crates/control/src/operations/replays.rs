@@ -21,7 +21,7 @@ const RATE: u32 = 100;
 const MAX_UNFINISHED: usize = 3;
 
 /// The time after which a preview stops counting.
-const COUNTING: Duration = Duration::from_secs(5);
+const COUNT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The maximum number of stopped keys that a job shows.
 const MAX_FAILURES: u64 = 20;
@@ -129,7 +129,7 @@ pub struct ReplayFailure {
 }
 
 impl Replay {
-    fn of(job: history::Replay, now: u64) -> Self {
+    fn new(job: history::Replay, now: u64) -> Self {
         let count =
             |outcome: ReplayOutcome| (outcome.name().to_owned(), job.progress.counts.get(outcome));
         Self {
@@ -177,7 +177,7 @@ impl TenantReplays<'_> {
     pub fn request(&mut self, settings: ReplaySettings) -> ApiResult<ReplayRequest> {
         let scope = self.scope;
         let rate = settings.rate.map_or(RATE, |rate| rate.per_second);
-        let filter = settings.filter.within(scope, self.now)?;
+        let filter = settings.filter.restrict_to(scope, self.now)?;
         let to = settings.to.map(|name| scope.named_destination("to", &name));
         let to = to.transpose()?.or_else(|| filter.destination.clone());
         if to.as_ref().is_some_and(|name| !scope.can_reach(name)) {
@@ -189,7 +189,7 @@ impl TenantReplays<'_> {
         if scope.is_restricted() {
             self.check_for_tenant(to.as_deref(), rate)?;
         }
-        let (who, reason) = scope.signature(settings.reason)?;
+        let (actor, reason) = scope.signature(settings.reason)?;
         let newest = self.store.search(&filter, Order::NewestFirst, None, 1)?;
         Ok(ReplayRequest {
             arrived_before: newest
@@ -200,7 +200,7 @@ impl TenantReplays<'_> {
             to,
             rate,
             new_key: settings.new_key == Some(true),
-            who,
+            who: actor,
             reason,
             by_tenant: scope.is_restricted(),
         })
@@ -244,7 +244,7 @@ impl TenantReplays<'_> {
             let keys: Vec<_> = page.events.iter().map(|event| event.delivery).collect();
             (events, after) = (events + keys.len() as u64, page.next);
             with_body += self.store.count_payloads(&keys)? as u64;
-            if after.is_none() || started.elapsed() >= COUNTING {
+            if after.is_none() || started.elapsed() >= COUNT_TIMEOUT {
                 return Ok(ReplayPreview {
                     events,
                     without_body: events - with_body,
@@ -272,7 +272,7 @@ impl TenantReplays<'_> {
                 .tenant_replays(&self.scope.tenant, before, MAX_PAGE as u64)?;
             let next = page.get(MAX_PAGE - 1).map(|last| last.id);
             let visible = page.into_iter().filter(|job| self.is_visible(job));
-            found.extend(visible.map(|job| Replay::of(job, self.now)));
+            found.extend(visible.map(|job| Replay::new(job, self.now)));
             let Some(next) = next else { break };
             before = next;
         }
@@ -291,15 +291,15 @@ impl TenantReplays<'_> {
         let failures = self.store.replay_failures(id, MAX_FAILURES)?.into_iter();
         let failures = failures.map(|failure| ReplayFailure {
             destination: failure.destination,
-            event: Event::of(failure.event, visible.as_deref()),
+            event: Event::new(failure.event, visible.as_deref()),
             attempt: failure
                 .attempt
-                .map(|entry| TimelineEntry::of(entry, self.scope)),
+                .map(|entry| TimelineEntry::new(entry, self.scope)),
         });
         Ok(Replay {
             failures: Some(failures.collect()),
             gaps: Some(self.gaps(&job.request.filter.before(job.created_at))?),
-            ..Replay::of(job, self.now)
+            ..Replay::new(job, self.now)
         })
     }
 

@@ -34,7 +34,7 @@ impl TenantRouting {
     fn into_outcome(self, managed_by: ManagedBy) -> Outcome<Self> {
         Outcome {
             etag: etag(&self.settings),
-            ..Outcome::of(self, managed_by)
+            ..Outcome::new(self, managed_by)
         }
     }
 }

@@ -68,7 +68,7 @@ pub(crate) enum RequestedState {
 }
 
 impl Tenant {
-    fn of_file(name: &str) -> Self {
+    fn from_file(name: &str) -> Self {
         Self {
             name: name.to_owned(),
             state: TenantState::Active,
@@ -78,7 +78,7 @@ impl Tenant {
         }
     }
 
-    fn of(row: &TenantRow) -> Self {
+    fn from_row(row: &TenantRow) -> Self {
         Self {
             name: row.name.clone(),
             state: row.state,
@@ -115,12 +115,12 @@ impl Control {
             .range::<str, _>((Bound::Excluded(after), Bound::Unbounded));
         let mut all: Vec<_> = in_file
             .take(limit)
-            .map(|(name, _)| Tenant::of_file(name))
+            .map(|(name, _)| Tenant::from_file(name))
             .collect();
         all.extend(
             self.with_store(|store| store.tenants(after, limit as u64))?
                 .iter()
-                .map(Tenant::of),
+                .map(Tenant::from_row),
         );
         all.sort_by(|a, b| a.name.cmp(&b.name));
         all.dedup_by(|a, b| a.name == b.name);
@@ -135,11 +135,11 @@ impl Control {
 
     pub fn get_tenant(&self, name: &str) -> ApiResult<Outcome<Tenant>> {
         if name == SYSTEM_TENANT || self.host.settings().file_tenants.contains_key(name) {
-            return Ok(Tenant::of_file(name).into_outcome());
+            return Ok(Tenant::from_file(name).into_outcome());
         }
         let row =
             Some(self.with_store(|store| store.tenant(name))?).filter(|row| self.holds_name(row));
-        Ok(Tenant::of(&row.ok_or_else(|| ApiError::not_found("tenant"))?).into_outcome())
+        Ok(Tenant::from_row(&row.ok_or_else(|| ApiError::not_found("tenant"))?).into_outcome())
     }
 
     pub fn document(&self, name: &str) -> ApiResult<(TenantDocument, ManagedBy)> {
@@ -259,8 +259,8 @@ impl Control {
             let before = row.state;
             let is_new = row.state.is_deleted();
             if is_new && self.holds_name(row) {
-                let what = "a deleted tenant had this name, which stays reserved while its events may be remembered";
-                return Err(ApiError::conflict(format!("{what}\nhint: choose another name, or wait until its `reserved_until`")));
+                let message = "a deleted tenant had this name, which stays reserved while its events may be remembered";
+                return Err(ApiError::conflict(format!("{message}\nhint: choose another name, or wait until its `reserved_until`")));
             }
             call.check((!is_new).then_some(&before))?;
             row.state = match settings.state {
@@ -278,7 +278,7 @@ impl Control {
                 ..self.audit(&call.actor, if is_new { "create" } else { "update" }, Some(name), format!("tenants/{name}"))
             });
             (row.updated_at, row.reserved_until) = (audit.as_ref().map_or(row.updated_at, |audit| audit.at.0), 0);
-            Ok((Outcome { is_new, ..Tenant::of(row).into_outcome() }, audit))
+            Ok((Outcome { is_new, ..Tenant::from_row(row).into_outcome() }, audit))
         })
     }
 
@@ -290,7 +290,7 @@ impl Control {
             }
             call.check(Some(&row.state))?;
             if row.state.is_deleted() {
-                return Ok((Tenant::of(row).into_outcome(), None));
+                return Ok((Tenant::from_row(row).into_outcome(), None));
             }
             // A tenant whose key is lost can still be deleted.
             let config = self.decrypt(row).unwrap_or_default().to_config(name);
@@ -303,7 +303,7 @@ impl Control {
                     + millis(self.host.validate(&config).claim_ttl.min(MAX_RESERVATION)),
                 ..TenantRow::unused(name)
             };
-            Ok((Tenant::of(row).into_outcome(), Some(audit)))
+            Ok((Tenant::from_row(row).into_outcome(), Some(audit)))
         })
     }
 
@@ -329,7 +329,7 @@ impl Control {
 
     pub fn get_limits(&self, tenant: &str) -> ApiResult<Outcome<Limits>> {
         let (document, managed_by) = self.document(tenant)?;
-        Ok(Outcome::of(document.limits, managed_by))
+        Ok(Outcome::new(document.limits, managed_by))
     }
 
     pub fn put_limits(
@@ -342,7 +342,7 @@ impl Control {
             call.check(Some(&document.limits))?;
             let before = std::mem::replace(&mut document.limits, limits.clone());
             Ok(Edit {
-                outcome: Outcome::of(limits.clone(), ManagedBy::Api),
+                outcome: Outcome::new(limits.clone(), ManagedBy::Api),
                 audit: AuditRecord {
                     fields: changed_fields(&before, limits),
                     ..self.audit(

@@ -150,7 +150,7 @@ impl Control {
         }
         let secret = format!("{PREFIX}{}", random_hex::<32>()?);
         self.with_store(|store| {
-            store.add_token(&token, TokenDigest::of(secret.as_bytes()), &audit)
+            store.add_token(&token, TokenDigest::new(secret.as_bytes()), &audit)
         })?;
         Ok(NewToken {
             secret: Some(secret),

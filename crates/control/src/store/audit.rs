@@ -9,7 +9,7 @@ use super::ControlStore;
 use crate::error::{ControlError, Result};
 
 /// The maximum number of expired records that one change removes.
-const PRUNED_AT_ONCE: u64 = 100;
+const PRUNE_BATCH_SIZE: u64 = 100;
 
 /// One change.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, ToSchema)]
@@ -76,7 +76,7 @@ impl ControlStore {
         )?;
         let prune = "DELETE FROM {audit} WHERE id IN (SELECT id FROM {audit} WHERE id < $1 ORDER BY id LIMIT $2)";
         self.database
-            .query(prune, &row![record.keeps_since, PRUNED_AT_ONCE].0)
+            .query(prune, &row![record.keeps_since, PRUNE_BATCH_SIZE].0)
             .map(drop)
     }
 

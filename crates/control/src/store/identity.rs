@@ -68,7 +68,7 @@ impl ControlStore {
         };
         let row = self.database.query(sql, &[])?.pop();
         let row = row.ok_or(ControlLoss::Incomplete)?;
-        let head = Head::of(&row, 0)?;
+        let head = Head::from_row(&row, 0)?;
         if !has_identity {
             return Ok(StoreHeader {
                 head,

@@ -7,7 +7,7 @@ use super::audit::AuditRecord;
 use crate::error::Result;
 
 /// The maximum number of expired rows that adding one removes.
-const PRUNED_AT_ONCE: u64 = 100;
+const PRUNE_BATCH_SIZE: u64 = 100;
 
 /// A session or a link.
 pub(crate) struct SessionRow<'a> {
@@ -40,7 +40,7 @@ impl ControlStore {
                 self.delete_session(link)?;
             }
             let prune = "DELETE FROM {sessions} WHERE id IN (SELECT id FROM {sessions} WHERE expires_at <= $1 LIMIT $2)";
-            self.database.query(prune, &row![now, PRUNED_AT_ONCE].0)?;
+            self.database.query(prune, &row![now, PRUNE_BATCH_SIZE].0)?;
             self.database.query(
                 "INSERT INTO {sessions} VALUES ($1, $2, $3) ON CONFLICT DO NOTHING",
                 &row![session.id, session.tenant, session.expires_at].0,

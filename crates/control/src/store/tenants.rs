@@ -37,7 +37,7 @@ impl Head {
         self.version = self.version.max(after);
     }
 
-    pub(super) fn of(row: &Row, column: usize) -> Result<Self> {
+    pub(super) fn from_row(row: &Row, column: usize) -> Result<Self> {
         Ok(Self {
             version: row.unsigned(column)?,
             checksum: row.int(column + 1)?,
@@ -73,7 +73,7 @@ impl TenantRow {
         }
     }
 
-    fn of(row: &Row) -> Result<Self> {
+    fn from_row(row: &Row) -> Result<Self> {
         Ok(Self {
             name: row.text(0)?.to_owned(),
             version: row.unsigned(1)?,
@@ -133,10 +133,12 @@ impl ControlStore {
             "SELECT {COLUMNS}, t.document, h.version, h.checksum FROM {{tenants}} t, {{head}} h WHERE t.version > $1"
         );
         let rows = self.database.query(&sql, &[after.into()])?;
-        let head = rows.first().map(|row| Head::of(row, 7)).transpose()?;
+        let head = rows.first().map(|row| Head::from_row(row, 7)).transpose()?;
         Ok((
             head.unwrap_or_default(),
-            rows.iter().map(TenantRow::of).collect::<Result<_>>()?,
+            rows.iter()
+                .map(TenantRow::from_row)
+                .collect::<Result<_>>()?,
         ))
     }
 
@@ -144,7 +146,7 @@ impl ControlStore {
         let rows = self
             .database
             .query(&format!("SELECT {COLUMNS}{rest}"), &parameters.0)?;
-        rows.iter().map(TenantRow::of).collect()
+        rows.iter().map(TenantRow::from_row).collect()
     }
 
     pub(crate) fn tenant(&self, name: &str) -> Result<TenantRow> {

@@ -67,7 +67,7 @@ contract! {
 
         assert!(!reader.refresh("acme") && reader.refresh("other"));
         assert_eq!(reader.applied("acme").unwrap().secrets, ["old"]);
-        assert!(reader.follower.troubles()[0].contains("not in `api.encryption_keys`"));
+        assert!(reader.follower.problems()[0].contains("not in `api.encryption_keys`"));
         reader.reload(site.settings(&[KEY, NEW_KEY]));
         assert_eq!(reader.applied("acme").unwrap().secrets, ["new"]);
     }
@@ -101,6 +101,6 @@ fn a_process_starts_from_its_snapshot_and_catches_up() {
     for process in [restarted, without] {
         assert_eq!(process.applied("acme").unwrap().secrets, ["new"]);
         process.refresh("acme");
-        assert_eq!(process.follower.troubles(), [""; 0]);
+        assert_eq!(process.follower.problems(), [""; 0]);
     }
 }

@@ -16,8 +16,8 @@ impl Site {
     fn remove_store(&self) {
         match &self.location {
             Location::Directory(directory) => {
-                let aside = directory.with_extension(fastrand::u64(..).to_string());
-                std::fs::rename(directory, aside).unwrap();
+                let moved_path = directory.with_extension(fastrand::u64(..).to_string());
+                std::fs::rename(directory, moved_path).unwrap();
             }
             Location::Postgres { schema, .. } => {
                 self.store()

@@ -135,16 +135,16 @@ contract! {
         process.upload("github", "good", 201);
         process.upload("github", "unloadable", 200);
         assert_eq!(process.plugin_in_use().unwrap(), "good");
-        assert_eq!(process.follower.troubles(), ["loading the uploaded plugin `github` failed: too large for this gateway"]);
+        assert_eq!(process.follower.problems(), ["loading the uploaded plugin `github` failed: too large for this gateway"]);
         assert_eq!(process.metrics.failed_plugins.get(), 1);
 
         process.admin("POST plugins/github/rollback", &json!({}), 200);
         process.refresh("acme");
-        assert_eq!(process.follower.troubles(), [""; 0]);
+        assert_eq!(process.follower.problems(), [""; 0]);
         site.store().execute("DELETE FROM {plugin_parts}");
         let restarted = site.start_with("new", &[KEY]);
         assert_eq!(restarted.plugin_in_use().unwrap(), "withheld");
-        assert!(restarted.follower.troubles()[0].contains("does not have the digest"));
+        assert!(restarted.follower.problems()[0].contains("does not have the digest"));
     }
 }
 
@@ -173,7 +173,7 @@ fn a_plugin_is_used_even_if_the_snapshot_cannot_be_written() {
     process.upload("github", "new", 201);
     assert_eq!(process.plugin_in_use().unwrap(), "new");
     process.refresh("acme");
-    assert!(process.follower.troubles()[0].contains("the snapshot cannot be written"));
+    assert!(process.follower.problems()[0].contains("the snapshot cannot be written"));
 }
 
 #[test]

@@ -48,14 +48,14 @@ fn a_tenants_values_reach_the_host_unchanged_or_are_rejected() {
     let applied = process.applied("acme").unwrap();
     assert_eq!(to_json(&applied.section["destinations"]["app"]), settings);
 
-    let deep = (0..8).fold(json!(1), |inner, _| json!([inner]));
+    let nested = (0..8).fold(json!(1), |inner, _| json!([inner]));
     let reserved = json!({ "$__toml_private_datetime": "x" });
     for value in [
         json!(null),
         json!([null]),
         json!(u64::MAX),
         json!(-1e30),
-        deep,
+        nested,
         reserved,
     ] {
         process.expect(
@@ -107,7 +107,7 @@ fn the_credentials_in_a_files_template_and_refetch_are_hidden() {
         url = 'file:///hush'
         template = { path = '/hush', headers.a = 'hush' }
         refetch = { url = 'https://u:hush@example.com/hush/{{ body.id }}', headers.a = 'hush', proxy = 'http://u:hush@proxy' }";
-    let shown = to_json(&TenantDocument::of_file(
+    let shown = to_json(&TenantDocument::from_file(
         &file.parse::<toml::Table>().unwrap().into(),
     ));
     assert!(!shown.to_string().contains("hush"), "{shown}");

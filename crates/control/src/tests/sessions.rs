@@ -168,7 +168,7 @@ fn links_and_sessions_end_with_the_token_that_made_them() {
     assert_eq!(statuses(&of_configured.0), [200; 2]);
 
     let mut settings = Arc::into_inner(site.settings(&[KEY])).unwrap();
-    settings.admin_token = Some(TokenDigest::of(b"another admin token"));
+    settings.admin_token = Some(TokenDigest::new(b"another admin token"));
     process.reload(settings.into());
     assert_eq!(
         (

@@ -101,19 +101,22 @@ impl DestinationHold {
     }
 
     /// Returns the ends of the holds that apply to a tenant.
-    fn ends(&self, tenant: u64) -> impl Iterator<Item = Instant> {
-        let own = self.tenants.get(&tenant).map(|own| own.until);
-        self.until.into_iter().chain(own)
+    fn end_times(&self, tenant: u64) -> impl Iterator<Item = Instant> {
+        let tenant_hold = self
+            .tenants
+            .get(&tenant)
+            .map(|tenant_hold| tenant_hold.until);
+        self.until.into_iter().chain(tenant_hold)
     }
 
     fn applies_to(&self, tenant: u64) -> bool {
-        self.ends(tenant).next().is_some()
+        self.end_times(tenant).next().is_some()
     }
 
     /// Returns the kind of probe that the tenant can make next, if any.
     fn probe_for(&self, tenant: u64) -> Option<ProbeKind> {
         let kind = match self.tenants.get(&tenant) {
-            Some(own) if own.is_confirmed => return None,
+            Some(tenant_hold) if tenant_hold.is_confirmed => return None,
             Some(_) => ProbeKind::SameTenant,
             None => self.until.and(Some(ProbeKind::OtherTenant))?,
         };
@@ -129,7 +132,7 @@ impl DestinationHold {
     fn exclude(&mut self, key: KeyDigest) {
         let now = Instant::now();
         self.excluded_keys.retain(|_, until| *until > now);
-        let until = self.ends(key.tenant).max().unwrap_or(now);
+        let until = self.end_times(key.tenant).max().unwrap_or(now);
         self.excluded_keys.insert(key.key, until);
     }
 }
@@ -191,14 +194,14 @@ impl Throttle {
         let current = self.may_be_held.load(Relaxed).then(|| self.current())?;
         let hold = current.as_ref()?;
         let key = KeyDigest::new(tenant, key);
-        let own = hold.tenants.get(&key.tenant)?;
+        let tenant_hold = hold.tenants.get(&key.tenant)?;
         let now = Instant::now();
-        let age = now - own.since;
+        let age = now - tenant_hold.since;
         let stays = age < MIN_POSTPONEMENT
             || hold.limited_probe == Some(ProbeKind::OtherTenant)
             || hold.probe.is_some_and(|probe| probe.key == key.key)
             || (hold.probe_for(key.tenant).is_some() && hold.earliest_probe(key) <= now);
-        (!stays).then(|| age.min(own.until - now).min(MAX_POSTPONEMENT))
+        (!stays).then(|| age.min(tenant_hold.until - now).min(MAX_POSTPONEMENT))
     }
 
     /// Returns whether a hold is waiting for a probe of another tenant, and `tenant` is one.
@@ -229,7 +232,7 @@ impl Throttle {
             let next_check = {
                 let mut current = self.current();
                 let hold = current.as_mut()?;
-                let end = hold.ends(key.tenant).min()?;
+                let end = hold.end_times(key.tenant).min()?;
                 let earliest = ready.max(hold.earliest_probe(key));
                 let probe_time = |kind| match kind {
                     ProbeKind::SameTenant => earliest + SAME_TENANT_DELAY,
@@ -270,12 +273,12 @@ impl Throttle {
         if hold.until.is_some() || !hold.tenants.contains_key(&key.tenant) {
             hold.until = hold.until.max(Some(until));
         }
-        let own = hold.tenants.entry(key.tenant).or_insert(TenantHold {
+        let tenant_hold = hold.tenants.entry(key.tenant).or_insert(TenantHold {
             since: now,
             until,
             is_confirmed: false,
         });
-        own.until = own.until.max(until);
+        tenant_hold.until = tenant_hold.until.max(until);
         hold.exclude(key);
         self.may_be_held.store(true, Relaxed);
     }
@@ -313,8 +316,8 @@ impl ThrottlePermit<'_> {
             Failure::Permanent(_) => self.succeeded(),
             _ if failed.is_rate_limited => self.end_probe(|hold, kind| {
                 hold.limited_probe = Some(kind);
-                if let Some(own) = hold.tenants.get_mut(&self.key.tenant) {
-                    own.is_confirmed = true;
+                if let Some(tenant_hold) = hold.tenants.get_mut(&self.key.tenant) {
+                    tenant_hold.is_confirmed = true;
                 }
             }),
             _ => self.end_probe(|hold, _| {
@@ -333,9 +336,9 @@ impl ThrottlePermit<'_> {
     }
 
     fn end_probe(&self, update: impl FnOnce(&mut DestinationHold, ProbeKind)) {
-        if let Some(own) = self.probe
+        if let Some(tenant_hold) = self.probe
             && let Some(hold) = self.throttle.current().as_mut()
-            && let Some(probe) = hold.probe.take_if(|probe| probe.id == own)
+            && let Some(probe) = hold.probe.take_if(|probe| probe.id == tenant_hold)
         {
             update(hold, probe.kind);
             self.throttle.changed.notify_waiters();
@@ -368,7 +371,7 @@ mod tests {
         timeout(HOLD / 20, admission).await.ok()
     }
 
-    async fn held() -> Throttle {
+    async fn held_throttle() -> Throttle {
         let throttle = Throttle::default();
         admit(&throttle, "a1").await.unwrap().record(&limited());
         throttle
@@ -376,7 +379,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn another_tenant_probes_first_and_its_429_is_final() {
-        let throttle = held().await;
+        let throttle = held_throttle().await;
         let (same, other) = tokio::join!(biased; admit(&throttle, "a2"), admit(&throttle, "b1"));
         assert!(same.is_none());
         other.unwrap().record(&limited());
@@ -387,7 +390,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn the_limited_key_never_probes_and_an_unsent_probe_is_replaced() {
-        let throttle = held().await;
+        let throttle = held_throttle().await;
         assert!(admit(&throttle, "a1").await.is_none());
         drop(admit(&throttle, "a2").await.unwrap());
         let refetch = limited().map_err(|failed| failed.in_step(ReshapeStep::Refetch));
@@ -407,13 +410,13 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_probe_that_fails_without_a_429_is_followed_by_one_of_another_key() {
-        let throttle = held().await;
-        let began = Instant::now();
+        let throttle = held_throttle().await;
+        let started_at = Instant::now();
         for key in ["b1", "b2"] {
             let failed = Err(Failure::transient("500").into());
             admit(&throttle, key).await.unwrap().record::<()>(&failed);
         }
-        assert_eq!(began.elapsed(), PROBE_INTERVAL);
+        assert_eq!(started_at.elapsed(), PROBE_INTERVAL);
         assert!(admit(&throttle, "b1").await.is_none());
         assert!(admit(&throttle, "a2").await.is_some());
     }
@@ -421,7 +424,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn after_another_tenants_success_the_limited_tenant_depends_on_its_own_probe() {
         for outcome in [Ok(()), limited()] {
-            let throttle = held().await;
+            let throttle = held_throttle().await;
             admit(&throttle, "b1").await.unwrap().record(&Ok(()));
             let probe = admit(&throttle, "a2").await.unwrap();
             assert!(admit(&throttle, "a3").await.is_none());

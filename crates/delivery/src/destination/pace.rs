@@ -14,19 +14,19 @@ const SPARE_CHECK: Duration = Duration::from_millis(5);
 /// The concurrency and rate limiter of one destination.
 #[derive(Debug)]
 pub struct Pace {
-    places: Semaphore,
+    permits: Semaphore,
     max_concurrent: usize,
-    apart: Option<Duration>,
+    spacing: Option<Duration>,
     /// The rate limiter's timer, created on first use. The next attempt in line holds the lock.
-    line: Mutex<Option<Interval>>,
+    timer: Mutex<Option<Interval>>,
     /// Notified when an attempt has had nothing to send.
     refunded: Notify,
-    /// The timer of [`Self::keep_distance`].
+    /// The timer of [`Self::space_requests`].
     departures: Mutex<Option<Interval>>,
     /// Limits the places that replay jobs use.
-    spare_places: Semaphore,
+    spare_permits: Semaphore,
     /// The next attempt of a replay job holds this lock.
-    spare_line: Mutex<()>,
+    spare_queue: Mutex<()>,
 }
 
 /// Returns how many of the places replay jobs may use.
@@ -34,8 +34,8 @@ fn spare_share(max_concurrent: usize) -> usize {
     (max_concurrent / 2).clamp(1, Semaphore::MAX_PERMITS)
 }
 
-fn timer(line: &mut Option<Interval>, apart: Duration) -> &mut Interval {
-    let ticks = line.get_or_insert_with(|| interval(apart));
+fn timer(line: &mut Option<Interval>, spacing: Duration) -> &mut Interval {
+    let ticks = line.get_or_insert_with(|| interval(spacing));
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     ticks
 }
@@ -43,16 +43,16 @@ fn timer(line: &mut Option<Interval>, apart: Duration) -> &mut Interval {
 impl Pace {
     /// Creates a limiter. A `max_per_second` of 0 disables the rate limit.
     pub fn new(max_concurrent: usize, max_per_second: u32) -> Self {
-        let apart = Duration::from_secs(1).checked_div(max_per_second);
+        let spacing = Duration::from_secs(1).checked_div(max_per_second);
         Self {
-            places: Semaphore::new(max_concurrent.clamp(1, Semaphore::MAX_PERMITS)),
+            permits: Semaphore::new(max_concurrent.clamp(1, Semaphore::MAX_PERMITS)),
             max_concurrent,
-            apart: apart.filter(|apart| !apart.is_zero()),
-            line: Mutex::default(),
+            spacing: spacing.filter(|spacing| !spacing.is_zero()),
+            timer: Mutex::default(),
             refunded: Notify::new(),
             departures: Mutex::default(),
-            spare_places: Semaphore::new(spare_share(max_concurrent)),
-            spare_line: Mutex::default(),
+            spare_permits: Semaphore::new(spare_share(max_concurrent)),
+            spare_queue: Mutex::default(),
         }
     }
 
@@ -61,7 +61,7 @@ impl Pace {
     #[must_use]
     pub fn with_interval(self, interval: Duration) -> Self {
         Self {
-            apart: (!interval.is_zero()).then_some(interval),
+            spacing: (!interval.is_zero()).then_some(interval),
             ..self
         }
     }
@@ -69,7 +69,7 @@ impl Pace {
     /// Returns whether the rate is below one request per second. Events can then wait for hours.
     #[doc(hidden)]
     pub fn is_slow(&self) -> bool {
-        self.apart > Some(Duration::from_secs(1))
+        self.spacing > Some(Duration::from_secs(1))
     }
 
     /// Returns the maximum number of concurrent attempts.
@@ -88,18 +88,18 @@ impl Pace {
     /// taken without waiting while others wait for them.
     #[doc(hidden)]
     pub async fn spare_turn(&self) -> (SemaphorePermit<'_>, Option<SemaphorePermit<'_>>) {
-        let spare = self.spare_places.acquire().await.ok();
-        let _first = self.spare_line.lock().await;
+        let spare = self.spare_permits.acquire().await.ok();
+        let _first = self.spare_queue.lock().await;
         loop {
-            if let (Ok(place), Ok(mut line)) = (self.places.try_acquire(), self.line.try_lock()) {
-                let Some(apart) = self.apart else {
-                    return (place, spare);
+            if let (Ok(slot), Ok(mut line)) = (self.permits.try_acquire(), self.timer.try_lock()) {
+                let Some(spacing) = self.spacing else {
+                    return (slot, spare);
                 };
-                if timeout(SPARE_CHECK, self.tick(timer(&mut line, apart)))
+                if timeout(SPARE_CHECK, self.tick(timer(&mut line, spacing)))
                     .await
                     .is_ok()
                 {
-                    return (place, spare);
+                    return (slot, spare);
                 }
             }
             sleep(SPARE_CHECK).await;
@@ -122,11 +122,11 @@ impl Pace {
 
     /// Spaces requests that have had their turns, but may have caught up with each other during a refetch or a transform.
     #[doc(hidden)]
-    pub async fn keep_distance(&self, is_wanted: impl FnOnce() -> bool) {
-        if let Some(apart) = self.apart {
+    pub async fn space_requests(&self, is_wanted: impl FnOnce() -> bool) {
+        if let Some(spacing) = self.spacing {
             let mut departures = self.departures.lock().await;
             if is_wanted() {
-                timer(&mut departures, apart).tick().await;
+                timer(&mut departures, spacing).tick().await;
             }
         }
     }
@@ -134,8 +134,9 @@ impl Pace {
     /// Waits until the rate limit allows a further request within an attempt.
     #[doc(hidden)]
     pub async fn next_request(&self) {
-        if let Some(apart) = self.apart {
-            self.tick(timer(&mut *self.line.lock().await, apart)).await;
+        if let Some(spacing) = self.spacing {
+            self.tick(timer(&mut *self.timer.lock().await, spacing))
+                .await;
         }
     }
 
@@ -149,16 +150,16 @@ impl Pace {
     ) -> (AttemptPermit<'a>, Option<SemaphorePermit<'a>>) {
         loop {
             let permit = breaker.acquire_for(order).await;
-            let place = self.places.acquire().await.ok();
-            if let Some(apart) = self.apart {
-                let mut line = self.line.lock().await;
+            let slot = self.permits.acquire().await.ok();
+            if let Some(spacing) = self.spacing {
+                let mut line = self.timer.lock().await;
                 if !permit.is_valid() {
                     continue;
                 }
-                self.tick(timer(&mut line, apart)).await;
+                self.tick(timer(&mut line, spacing)).await;
             }
             if permit.is_valid() {
-                return (permit, place);
+                return (permit, slot);
             }
         }
     }
@@ -180,7 +181,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn replay_jobs_use_at_most_half_of_the_places() {
+    async fn replay_jobs_use_at_most_half_of_the_permits() {
         let pace = Pace::new(4, 0);
         let breaker = Breaker::new(Limits::default());
         let _held = (pace.spare_turn().await, pace.spare_turn().await);
@@ -193,7 +194,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_free_place_goes_to_a_live_event_even_if_a_replay_job_has_waited_longer() {
+    async fn a_free_permit_goes_to_a_live_event_even_if_a_replay_job_has_waited_longer() {
         let pace = Pace::new(1, 0);
         let breaker = Breaker::new(Limits::default());
         let first = pace.turn(&breaker, live(&breaker)).await;
@@ -210,14 +211,14 @@ mod tests {
     async fn replay_jobs_get_only_the_part_of_the_rate_that_live_events_leave() {
         let pace = Pace::new(8, 1);
         let breaker = Breaker::new(Limits::default());
-        let began = Instant::now();
+        let started_at = Instant::now();
         let event = async || {
             pace.turn(&breaker, live(&breaker)).await;
-            began.elapsed().as_secs()
+            started_at.elapsed().as_secs()
         };
         let replay = async {
             drop(pace.spare_turn().await);
-            began.elapsed().as_secs()
+            started_at.elapsed().as_secs()
         };
         assert_eq!(
             tokio::join!(biased; event(), replay, event(), event()),

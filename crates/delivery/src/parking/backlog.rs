@@ -103,10 +103,14 @@ impl Backlog {
     }
 
     /// Writes an event's progress record as part of a batch. An empty list deletes the record.
-    pub async fn progress(&self, effect: &str, done: &[String]) -> Result<(), ParkingError> {
+    pub async fn progress(
+        &self,
+        idempotency_key: &str,
+        done: &[String],
+    ) -> Result<(), ParkingError> {
         let write = BacklogWrite {
             change: None,
-            progress: Some((effect.to_owned(), done.to_vec())),
+            progress: Some((idempotency_key.to_owned(), done.to_vec())),
         };
         self.writer.write(write).await.map(drop)
     }

@@ -67,7 +67,7 @@ mod tests {
 
     use super::*;
     use crate::parking::backlog::record::{BacklogEntry, EntryRoute};
-    use crate::parking::backlog::store::placed;
+    use crate::parking::backlog::store::placed_entry;
     use crate::parking::damaged::parked_or_placeholder;
     use crate::testing::sample;
 
@@ -104,7 +104,7 @@ mod tests {
             parked
         );
         let entries = with_each_bit_changed(&stored_entry)
-            .map(|bytes| placed("key", "1", &bytes).entry)
+            .map(|bytes| placed_entry("key", "1", &bytes).entry)
             .filter_map(|read| (read != entry).then_some(read.event));
         let events = with_each_bit_changed(stored_parked.as_bytes())
             .map(|bytes| parked_or_placeholder("key", "1", &bytes))

@@ -26,13 +26,13 @@ use crate::parking::backlog::record::is_suspension;
 const LOG_TARGET: &str = "hookgate_consumer::parking::command";
 
 /// The number of keys that are examined per page.
-const PAGE: usize = 100;
+const PAGE_SIZE: usize = 100;
 
 /// The number of keys whose events are read concurrently.
-const AT_ONCE: usize = 16;
+const CONCURRENT_READS: usize = 16;
 
 /// The default number of events per key that `show` returns.
-const SHOWN: usize = 100;
+const DEFAULT_SHOW_LIMIT: usize = 100;
 
 /// An operator's command to inspect or change parked keys.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -137,7 +137,7 @@ impl Command {
             vec![(group.clone(), parking.key(group).await?)]
         } else {
             let parts = parking
-                .parts(self.after.as_deref(), PAGE + 1)
+                .parts(self.after.as_deref(), PAGE_SIZE + 1)
                 .await?
                 .into_iter();
             parts
@@ -145,7 +145,7 @@ impl Command {
                 .collect()
         };
         let mut report = Report::default();
-        if keys.len() > PAGE {
+        if keys.len() > PAGE_SIZE {
             keys.pop();
             report.next = keys.last().map(|(group, _)| group.clone());
         }
@@ -155,7 +155,7 @@ impl Command {
             .collect();
         let mut rows = stream::iter(keys)
             .map(|(group, key)| self.row(parking, group, key))
-            .buffered(AT_ONCE);
+            .buffered(CONCURRENT_READS);
         while let Some(row) = rows.try_next().await? {
             let Some(row) = row else { continue };
             if Some(report.keys.len()) == self.limit {
@@ -190,44 +190,45 @@ impl Command {
         group: String,
         key: Key,
     ) -> Result<Option<Row>, ParkingError> {
-        let which = &self.which;
+        let selection = &self.which;
         let is_replay = self.what == CommandKind::Replay;
         let is_stopped = self.what == CommandKind::Stop && key.state == KeyState::Parked;
-        if is_stopped || !(is_replay || which.has_time(key.since)) {
+        if is_stopped || !(is_replay || selection.has_time(key.since)) {
             return Ok(None);
         }
         let first = parking.first(&group).await?;
         let Some(first) = first.filter(|first| {
-            which.has_source(&first.event) && (is_replay || which.has_kind(&first.event))
+            selection.has_source(&first.event) && (is_replay || selection.has_kind(&first.event))
         }) else {
             return Ok(None);
         };
         let mut row = Row::new(&key, &first);
-        let is_sought = |event: &Event| {
+        let is_match = |event: &Event| {
             if is_replay {
-                which.has_kind(event) && which.has_time(event.received_at().unwrap_or(key.since))
+                selection.has_kind(event)
+                    && selection.has_time(event.received_at().unwrap_or(key.since))
             } else {
                 self.id.as_deref().is_none_or(|id| id == event.id())
             }
         };
-        let sought = match is_sought(&first.event) {
+        let matching = match is_match(&first.event) {
             true => Some(first),
             false if key.events == 1 => None,
             false => {
                 parking
-                    .find(&group, Some(first.event.sequence), is_sought)
+                    .find(&group, Some(first.event.sequence), is_match)
                     .await?
             }
         };
-        let Some(sought) = sought else {
+        let Some(matching) = matching else {
             return Ok(None);
         };
         if self.what == CommandKind::Show {
             row.all = match self.id {
-                Some(_) => vec![sought],
+                Some(_) => vec![matching],
                 None => {
                     parking
-                        .events(&group, None, self.events.unwrap_or(SHOWN))
+                        .events(&group, None, self.events.unwrap_or(DEFAULT_SHOW_LIMIT))
                         .await?
                 }
             };
@@ -303,20 +304,20 @@ impl Command {
         change: &mut Change,
         removals: &mut Removals<'_>,
     ) -> Result<(), ParkingError> {
-        let mut left = usize::try_from(row.events).unwrap_or(usize::MAX);
-        while left > 0 {
+        let mut remaining = usize::try_from(row.events).unwrap_or(usize::MAX);
+        while remaining > 0 {
             let page = parking
-                .located_events(&row.key, None, left.min(EVENTS_PAGE))
+                .located_events(&row.key, None, remaining.min(EVENTS_PAGE))
                 .await?;
-            left = if page.len() < EVENTS_PAGE {
+            remaining = if page.len() < EVENTS_PAGE {
                 0
             } else {
-                left.saturating_sub(page.len())
+                remaining.saturating_sub(page.len())
             };
             let events = page
                 .iter()
                 .map(|(_, parked)| (parked.event.sequence.clone(), parked.event.id().to_owned()));
-            let state = if left == 0 {
+            let state = if remaining == 0 {
                 KeyState::Retry
             } else {
                 KeyState::Parked

@@ -27,7 +27,7 @@ pub fn salvage<T: DeserializeOwned>(stored: &[u8]) -> Option<T> {
 
 /// Returns the event that replaces a damaged one, with any attributes that could be salvaged.
 pub fn placeholder(salvaged: Option<Event>, key: &str, position: &str) -> Event {
-    let (effect, mut attributes) = salvaged.map_or_else(
+    let (idempotency_key, mut attributes) = salvaged.map_or_else(
         || (format!("damaged:{key}:{position}"), Vec::new()),
         |event| (event.effect, event.message.attributes),
     );
@@ -40,7 +40,7 @@ pub fn placeholder(salvaged: Option<Event>, key: &str, position: &str) -> Event 
     }
     Event {
         message: Message {
-            deduplication_id: effect.clone(),
+            deduplication_id: idempotency_key.clone(),
             group_id: key.to_owned(),
             attributes,
             body: bytes::Bytes::new(),
@@ -48,7 +48,7 @@ pub fn placeholder(salvaged: Option<Event>, key: &str, position: &str) -> Event 
         body: String::new(),
         sequence: position.to_owned(),
         receives: 1,
-        effect,
+        effect: idempotency_key,
     }
 }
 

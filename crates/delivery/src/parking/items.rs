@@ -29,8 +29,8 @@ pub fn log_deletion(result: Result<(), ParkingError>) {
 }
 
 /// Deletes the records of an event that no longer waits for a destination. An event without progress costs only one read.
-pub async fn forget_items(parking: &impl Parking, destination: &str, effect: &str) {
-    let key = ReservedKey::SentItems(None, destination, effect).encode();
+pub async fn forget_items(parking: &impl Parking, destination: &str, idempotency_key: &str) {
+    let key = ReservedKey::SentItems(None, destination, idempotency_key).encode();
     if !parking
         .done(&key)
         .await
@@ -38,7 +38,7 @@ pub async fn forget_items(parking: &impl Parking, destination: &str, effect: &st
     {
         log_deletion(
             parking
-                .forget(&ReservedKey::SkippedItems(destination, effect).encode())
+                .forget(&ReservedKey::SkippedItems(destination, idempotency_key).encode())
                 .await,
         );
         log_deletion(parking.forget(&key).await);

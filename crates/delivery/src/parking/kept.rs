@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use data_encoding::BASE64URL_NOPAD;
-use hookgate_interfaces::payloads::{BodyStore, KEPT, KEPT_ATTRIBUTE, PayloadError};
+use hookgate_interfaces::payloads::{BodyStore, KEPT_ATTRIBUTE, KEPT_PREFIX, PayloadError};
 use tokio::sync::OnceCell;
 
 use super::backlog::record::BacklogId;
@@ -101,24 +101,28 @@ impl KeptBodies {
             wall_ms(),
             fastrand::u64(..)
         );
-        let mut kept = event.clone();
+        let mut kept_event = event.clone();
         if self.payloads.keep(&event.whole(), &name).await? {
-            kept.message
+            kept_event
+                .message
                 .attributes
                 .retain(|(name, _)| name != KEPT_ATTRIBUTE);
-            kept.message.attributes.push((KEPT_ATTRIBUTE.into(), name));
+            kept_event
+                .message
+                .attributes
+                .push((KEPT_ATTRIBUTE.into(), name));
             failpoint::here(failpoint::AFTER_KEEP);
         }
-        Ok(kept)
+        Ok(kept_event)
     }
 
-    /// Deletes an event's copy after the removal of its record. For a backlog entry, `place` is its destination and
+    /// Deletes an event's copy after the removal of its record. For a backlog entry, `location` is its destination and
     /// position. It is read again, because a worker that has lost its lease removes nothing.
-    pub async fn delete(&self, event: &Event, place: Option<(&str, &str)>) {
+    pub async fn delete(&self, event: &Event, location: Option<(&str, &str)>) {
         let name @ Some(_) = event.attribute(KEPT_ATTRIBUTE) else {
             return;
         };
-        if let Some((destination, position)) = place {
+        if let Some((destination, position)) = location {
             let found = self
                 .parking
                 .entries(&BacklogId::new(event.group(), destination), position, 1)
@@ -126,7 +130,7 @@ impl KeptBodies {
             if !found.is_ok_and(|found| {
                 found
                     .iter()
-                    .all(|placed| placed.entry.event.attribute(KEPT_ATTRIBUTE) != name)
+                    .all(|entry| entry.entry.event.attribute(KEPT_ATTRIBUTE) != name)
             }) {
                 return;
             }
@@ -149,8 +153,8 @@ impl KeptBodies {
         let mut by_group = BTreeMap::<_, BTreeSet<_>>::new();
         let cutoff = wall_ms().saturating_sub(milliseconds(GRACE));
         for id in self.ids().await?.unwrap_or_default() {
-            for object in self.payloads.list(&format!("{KEPT}{id}/")).await? {
-                let name = object.key.trim_start_matches(KEPT);
+            for object in self.payloads.list(&format!("{KEPT_PREFIX}{id}/")).await? {
+                let name = object.key.trim_start_matches(KEPT_PREFIX);
                 if let Some((group, _)) = parse(name).filter(|(_, at)| *at < cutoff) {
                     by_group.entry(group).or_default().insert(name.to_owned());
                 }
@@ -158,7 +162,9 @@ impl KeptBodies {
         }
         for (group, names) in by_group {
             for name in self.unused(&group, names).await? {
-                self.payloads.delete(&format!("{KEPT}{name}")).await?;
+                self.payloads
+                    .delete(&format!("{KEPT_PREFIX}{name}"))
+                    .await?;
             }
         }
         Ok(())
@@ -193,7 +199,7 @@ impl KeptBodies {
                 from = after_position(&last.position);
                 for name in page
                     .iter()
-                    .filter_map(|placed| placed.entry.event.attribute(KEPT_ATTRIBUTE))
+                    .filter_map(|entry| entry.entry.event.attribute(KEPT_ATTRIBUTE))
                 {
                     names.remove(name);
                 }

@@ -12,7 +12,9 @@ use crate::event::Event;
 use crate::parking::backlog::record::{BacklogId, KeyRecord, PlacedEntry};
 use crate::parking::command::{Audit, Change};
 use crate::parking::store::ParkedStore;
-use crate::parking::{FINISHED, Key, KeyState, NEXT_PLACE, ParkedEvent, ParkingError, TAKEN};
+use crate::parking::{
+    COLLISION_SUFFIX, FINISHED, Key, KeyState, LEASE_DURATION, ParkedEvent, ParkingError,
+};
 
 /// A key that is parked for all destinations.
 pub struct ParkedKey {
@@ -100,15 +102,18 @@ impl ParkedKey {
     fn position(&self, event: &Event) -> String {
         let mut position = event.sequence.clone();
         while (self.events.get(&position)).is_some_and(|other| other.event.effect != event.effect) {
-            position.push(NEXT_PLACE);
+            position.push(COLLISION_SUFFIX);
         }
         position
     }
 }
 
 impl Contents {
-    fn done(&self, effect: &str) -> Vec<String> {
-        self.progress.get(effect).cloned().unwrap_or_default()
+    fn done(&self, idempotency_key: &str) -> Vec<String> {
+        self.progress
+            .get(idempotency_key)
+            .cloned()
+            .unwrap_or_default()
     }
 
     /// Adds an event to its key. Returns the key unless the event is already there.
@@ -147,7 +152,7 @@ impl Contents {
 impl MemoryParking {
     /// Returns another process's access to the same store. A local store serves one worker at a time.
     #[must_use]
-    pub fn through(&self, link: impl StoreLink, is_local: bool) -> Self {
+    pub fn with_link(&self, link: impl StoreLink, is_local: bool) -> Self {
         Self {
             contents: Arc::clone(&self.contents),
             process: link.process(),
@@ -213,7 +218,7 @@ impl ParkedStore for MemoryParking {
     }
 
     async fn lease_key(&self, group: &str, now: u64) -> Result<Option<Key>, ParkingError> {
-        let length = milliseconds(TAKEN);
+        let length = milliseconds(LEASE_DURATION);
         self.call(|contents| {
             let stored = contents.parked.get_mut(group)?;
             let is_taken = stored.lease.is_some_and(|(process, until)| {
@@ -262,17 +267,25 @@ impl ParkedStore for MemoryParking {
         .await
     }
 
-    async fn read_progress(&self, known_by: &str) -> Result<Vec<String>, ParkingError> {
-        self.call(|contents| contents.done(known_by)).await
+    async fn read_progress(&self, idempotency_key: &str) -> Result<Vec<String>, ParkingError> {
+        self.call(|contents| contents.done(idempotency_key)).await
     }
 
-    async fn write_progress(&self, known_by: &str, done: &[String]) -> Result<(), ParkingError> {
-        self.call(|contents| _ = contents.progress.insert(known_by.into(), done.into()))
-            .await
+    async fn write_progress(
+        &self,
+        idempotency_key: &str,
+        done: &[String],
+    ) -> Result<(), ParkingError> {
+        self.call(|contents| {
+            _ = contents
+                .progress
+                .insert(idempotency_key.into(), done.into());
+        })
+        .await
     }
 
-    async fn delete_progress(&self, known_by: &str) -> Result<(), ParkingError> {
-        self.call(|contents| _ = contents.progress.remove(known_by))
+    async fn delete_progress(&self, idempotency_key: &str) -> Result<(), ParkingError> {
+        self.call(|contents| _ = contents.progress.remove(idempotency_key))
             .await
     }
 

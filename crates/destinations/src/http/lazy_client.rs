@@ -14,7 +14,7 @@ use tokio::time::sleep;
 use tokio_util::task::AbortOnDropHandle;
 
 /// How long an idle connection is kept open for reuse.
-pub(super) const IDLE: Duration = Duration::from_secs(30);
+pub(super) const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The age at which a client is dropped. Its connections then get no further requests.
 const MAX_AGE: Duration = Duration::from_mins(1);
@@ -103,7 +103,7 @@ mod tests {
             assert_eq!(response.unwrap().status(), 204);
             assert!(tasks() > 0);
             tokio::time::pause();
-            sleep(4 * IDLE).await;
+            sleep(4 * IDLE_TIMEOUT).await;
             tokio::time::resume();
             assert_eq!(
                 connection.read(&mut [0]).await.unwrap(),

@@ -139,7 +139,7 @@ impl Token {
         let seconds = seconds.as_f64().or_else(|| seconds.as_str()?.parse().ok());
         let lifetime = seconds.and_then(|seconds| Duration::try_from_secs_f64(seconds).ok());
         let lifetime = lifetime
-            .filter(|it| !it.is_zero())
+            .filter(|value| !value.is_zero())
             .unwrap_or(DEFAULT_LIFETIME)
             .min(MAX_LIFETIME);
         let mut redactor = Redactor::default();
@@ -203,12 +203,12 @@ impl TokenSource {
 
     /// Waits for the token request in progress, or else makes one.
     async fn obtain(&self, deadline: Instant) -> Result<Arc<Token>, FailedAttempt> {
-        let asked = Instant::now();
+        let requested_at = Instant::now();
         let obtained = timeout_at(deadline, async {
             let mut failure = self.fetching.lock().await;
             match (self.valid(), &*failure) {
                 (Some(token), _) => Ok(token),
-                (None, Some((at, reason))) if *at > asked => Err(reason.clone()),
+                (None, Some((at, reason))) if *at > requested_at => Err(reason.clone()),
                 (None, _) => self.fetch(&mut failure).await,
             }
         });
@@ -325,7 +325,7 @@ mod tests {
             let token = source.current(Instant::now() + TIMEOUT).await.ok();
             let token = token
                 .as_ref()
-                .and_then(|it| it.header.to_str().ok()?.strip_prefix("Bearer "));
+                .and_then(|current| current.header.to_str().ok()?.strip_prefix("Bearer "));
             assert_eq!(token, expected, "{seconds} s later");
         }
     }

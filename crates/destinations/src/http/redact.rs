@@ -106,7 +106,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_credential_is_removed_in_each_spelling() {
+    fn a_credential_is_redacted_in_every_encoding() {
         let mut redactor = Redactor::default();
         redactor.add(b"");
         redactor.add(b"a/b");

@@ -14,7 +14,7 @@ use tokio::time::{Instant, timeout, timeout_at};
 use super::status::StatusRules;
 
 /// The maximum number of bytes of the body that are included in an error message.
-const KEPT: usize = 4 << 10;
+const MAX_BODY_BYTES: usize = 4 << 10;
 
 /// The maximum number of bytes of the body that are read. A connection can be reused only if the body was read
 /// completely.
@@ -24,33 +24,33 @@ const READ: usize = 64 << 10;
 const BODY: Duration = Duration::from_millis(500);
 
 /// Converts a response to the result of the attempt. `redact` removes credentials from the error message.
-pub(super) async fn judge(
-    answer: Response<Incoming>,
+pub(super) async fn classify_response(
+    response: Response<Incoming>,
     rules: &StatusRules,
     redact: impl Fn(String) -> String,
     now: SystemTime,
     capture: &mut ResponseCapture,
 ) -> Result<StatusCode, FailedAttempt> {
-    let (head, body) = answer.into_parts();
+    let (head, body) = response.into_parts();
     let status = head.status;
-    let said = read(body).await;
+    let bytes = read(body).await;
     capture.status = Some(status);
-    if capture.wants_body && !said.is_empty() {
-        capture.body = redact(String::from_utf8_lossy(&said).into_owned());
+    if capture.wants_body && !bytes.is_empty() {
+        capture.body = redact(String::from_utf8_lossy(&bytes).into_owned());
     }
     if status.is_success() {
         return Ok(status);
     }
-    let shown = |said: &[u8]| printable(&redact(String::from_utf8_lossy(said).into_owned()));
+    let shown = |bytes: &[u8]| printable(&redact(String::from_utf8_lossy(bytes).into_owned()));
     let reason = if status.is_redirection() {
         // Omit the query string, which may contain a token.
         let to = text(&head.headers, LOCATION).and_then(|to| to.split('?').next());
         let to = shown(to.unwrap_or("an unspecified location").as_bytes());
         format!("{status} to {to}: redirects are not followed; configure the final URL")
     } else {
-        match shown(&said) {
-            said if said.is_empty() => status.to_string(),
-            said => format!("{status}: {said}"),
+        match shown(&bytes) {
+            bytes if bytes.is_empty() => status.to_string(),
+            bytes => format!("{status}: {bytes}"),
         }
     };
     Err(rules.classify(status, reason, retry_after(&head.headers, now)))
@@ -80,20 +80,20 @@ pub(super) async fn read_whole(
 
 /// Reads a body until it ends or reaches the size or time limit.
 async fn read(mut body: Incoming) -> Vec<u8> {
-    let mut said = Vec::new();
+    let mut bytes = Vec::new();
     let reading = async {
-        while said.len() < READ
+        while bytes.len() < READ
             && let Some(Ok(frame)) = body.frame().await
         {
-            said.extend_from_slice(&frame.into_data().unwrap_or_default());
+            bytes.extend_from_slice(&frame.into_data().unwrap_or_default());
         }
     };
     let _ = timeout(BODY, reading).await;
-    said
+    bytes
 }
 
 fn printable(text: &str) -> String {
-    text[..text.floor_char_boundary(KEPT)]
+    text[..text.floor_char_boundary(MAX_BODY_BYTES)]
         .trim()
         .replace(char::is_control, " ")
 }

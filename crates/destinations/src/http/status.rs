@@ -58,10 +58,11 @@ impl StatusRules {
         // A listed code takes precedence over a listed class.
         let mut patterns =
             [StatusPattern::Code(code), StatusPattern::Class(code / 100)].into_iter();
-        let listed = patterns.find(|it| self.retry.contains(it) || self.park.contains(it));
+        let listed =
+            patterns.find(|pattern| self.retry.contains(pattern) || self.park.contains(pattern));
         let is_limited = self.limits_server_errors && status.is_server_error();
         let (failure, counting) = match code {
-            _ if listed.is_some_and(|it| self.park.contains(&it)) => {
+            _ if listed.is_some_and(|pattern| self.park.contains(&pattern)) => {
                 (Failure::Permanent(reason), Counting::Always)
             }
             410 if listed != Some(StatusPattern::Code(410)) => {
@@ -144,7 +145,7 @@ mod tests {
     fn a_listed_code_overrides_a_listed_class_and_the_default() {
         let list = |text: &str| {
             text.split(' ')
-                .map(|it| StatusPattern::parse(it).unwrap())
+                .map(|pattern| StatusPattern::parse(pattern).unwrap())
                 .collect()
         };
         let mut rules = StatusRules {

@@ -90,12 +90,12 @@ async fn deliver(http: &Http) -> Result<(), Failure> {
         .await
 }
 
-async fn answered(head: &str) -> Result<(), Failure> {
+async fn result_for_response(head: &str) -> Result<(), Failure> {
     deliver(&scripted(&format!("{head}\r\ncontent-length: 0"), "", 0).await).await
 }
 
 #[tokio::test]
-async fn the_bytes_come_with_their_event_and_every_secrets_signature() {
+async fn a_request_has_the_body_the_event_headers_and_a_signature_for_each_secret() {
     let (url, seen) = server().await;
     let secrets = [
         &b"whsec_MDEyMzQ1Njc4OWFiY2RlZg=="[..],
@@ -103,8 +103,8 @@ async fn the_bytes_come_with_their_event_and_every_secrets_signature() {
     ];
     let secrets: Vec<Secret> = secrets.map(|text| Secret::new(text).unwrap()).into();
     let http = Http::new(settings(url), secrets).unwrap();
-    let whole = sample("a", "é 1", 1).whole();
-    let mut event = Event::read(&whole).unwrap();
+    let message = sample("a", "é 1", 1).whole();
+    let mut event = Event::read(&message).unwrap();
     event.content_type = Some("text/xml; charset=latin1");
     event
         .context
@@ -152,7 +152,7 @@ async fn retry_after_is_seconds_or_a_date() {
         ("Sun, 06 Nov 1994 08:50:07 GMT", None),
         ("soon", None),
     ] {
-        let failure = answered(&format!("429 X\r\nretry-after: {value}"))
+        let failure = result_for_response(&format!("429 X\r\nretry-after: {value}"))
             .await
             .unwrap_err();
         assert_eq!(
@@ -166,34 +166,37 @@ async fn retry_after_is_seconds_or_a_date() {
 #[tokio::test]
 async fn a_redirect_is_recorded_and_not_followed() {
     let (url, seen) = server().await;
-    let said = answered(&format!("307 X\r\nlocation: {url}"))
+    let message = result_for_response(&format!("307 X\r\nlocation: {url}"))
         .await
         .unwrap_err()
         .to_string();
-    assert!(said.contains("/hook: redirects are not followed"), "{said}");
+    assert!(
+        message.contains("/hook: redirects are not followed"),
+        "{message}"
+    );
     assert!(seen.lock().unwrap().is_empty());
 }
 
 #[tokio::test]
-async fn an_endless_body_is_cut_and_its_status_counts() {
+async fn an_endless_body_is_truncated_and_the_status_decides_the_result() {
     for piece in ["x".to_owned(), "x\u{1b}".repeat(9_000)] {
-        let ended = async |head| {
+        let result_for = async |head| {
             let http = scripted(head, &piece, usize::MAX).await;
             timeout(Duration::from_secs(4), deliver(&http))
                 .await
                 .unwrap()
         };
-        assert_eq!(ended("200 X").await, Ok(()));
-        let Err(Failure::Permanent(said)) = ended("400 X").await else {
+        assert_eq!(result_for("200 X").await, Ok(()));
+        let Err(Failure::Permanent(message)) = result_for("400 X").await else {
             panic!("400 is permanent");
         };
-        let kept = said.strip_prefix("400 Bad Request: ").unwrap();
-        assert!(kept.len() <= 4096 && !kept.contains('\u{1b}'));
+        let excerpt = message.strip_prefix("400 Bad Request: ").unwrap();
+        assert!(excerpt.len() <= 4096 && !excerpt.contains('\u{1b}'));
     }
 }
 
 #[tokio::test]
-async fn a_connection_is_used_again_after_a_body_that_came_late() {
+async fn a_connection_is_reused_after_a_delayed_body() {
     let http = scripted("200 X\r\ncontent-length: 5", "x", 5).await;
     for _ in 0..3 {
         assert_eq!(deliver(&http).await, Ok(()));
@@ -202,7 +205,7 @@ async fn a_connection_is_used_again_after_a_body_that_came_late() {
 }
 
 #[tokio::test]
-async fn silence_ends_at_the_time_limit() {
+async fn a_request_without_a_response_times_out() {
     let mut http = scripted("102 Processing", "", 0).await;
     http.settings.timeout = Duration::from_millis(50);
     assert_eq!(
@@ -212,7 +215,7 @@ async fn silence_ends_at_the_time_limit() {
 }
 
 #[tokio::test]
-async fn a_private_address_is_refused_as_a_number_and_by_name() {
+async fn a_private_address_is_rejected_as_an_ip_literal_and_as_a_host_name() {
     let url: Uri = "http://127.0.0.1:1/".parse().unwrap();
     let private = HttpSettings {
         allow_private: false,
@@ -227,9 +230,9 @@ async fn a_private_address_is_refused_as_a_number_and_by_name() {
         ..private
     };
     let http = Http::new(named, vec![]).unwrap();
-    let whole = sample("a", "e1", 1).whole();
+    let message = sample("a", "e1", 1).whole();
     let failure = http
-        .deliver(&Event::read(&whole).unwrap())
+        .deliver(&Event::read(&message).unwrap())
         .await
         .unwrap_err();
     assert!(
@@ -239,7 +242,7 @@ async fn a_private_address_is_refused_as_a_number_and_by_name() {
 }
 
 #[test]
-fn a_weak_secret_is_refused_and_none_is_shown() {
+fn a_weak_secret_is_rejected_and_secrets_are_never_printed() {
     assert!(matches!(Secret::new(b"short"), Err(HttpError::Short(5))));
     assert!(matches!(Secret::new(b"whsec_?"), Err(HttpError::NotBase64)));
     let secret = Secret::new(b"0123456789abcdef").unwrap();

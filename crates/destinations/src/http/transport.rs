@@ -16,7 +16,7 @@ use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::{ClientConfig, RootCertStore};
 
 use super::error::HttpError;
-use super::lazy_client::{IDLE, LazyClient};
+use super::lazy_client::{IDLE_TIMEOUT, LazyClient};
 use crate::address;
 
 /// The TLS and proxy settings of a destination. By default, it is reached directly and verified against the system's
@@ -72,7 +72,7 @@ impl Transport {
                 tls: transport.tls(&roots),
                 https_only: false,
                 connect_timeout: Some(connect_timeout),
-                idle_timeout: IDLE,
+                idle_timeout: IDLE_TIMEOUT,
                 user_timeout: None,
                 proxy: transport.proxy.clone(),
             };
@@ -118,14 +118,14 @@ pub(super) fn without_credentials(url: Uri) -> Uri {
     let mut parts = url.clone().into_parts();
     let host = url
         .authority()
-        .and_then(|it| it.as_str().rsplit('@').next());
+        .and_then(|authority| authority.as_str().rsplit('@').next());
     parts.authority = host.and_then(|host| host.parse().ok());
     parts.try_into().unwrap_or(url)
 }
 
 /// Returns the cause and a description of a request to `url` that got no response.
 pub(super) fn describe(error: &legacy::Error, url: &Uri) -> (FailureCause, String) {
-    let cause = match FailedStep::of(error) {
+    let cause = match FailedStep::from_error(error) {
         FailedStep::Dns => FailureCause::Dns,
         FailedStep::AddressFilter => FailureCause::PrivateAddress,
         FailedStep::Connect => FailureCause::Connection,

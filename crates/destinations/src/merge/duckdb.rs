@@ -11,7 +11,7 @@ use tokio::process::Command;
 use super::Statements;
 
 /// Prefixes of the errors that are caused by the values in one row. Any other error would affect every batch.
-const REFUSALS: [&str; 3] = ["Conversion Error", "Constraint Error", "Out of Range Error"];
+const PERMANENT_ERRORS: [&str; 3] = ["Conversion Error", "Constraint Error", "Out of Range Error"];
 
 /// Pairs of a substring of a DuckDB error and the hint to show for it.
 const HINTS: [(&str, &str); 3] = [
@@ -89,30 +89,36 @@ impl DuckDb {
                 .write_all(lines.concat().as_bytes())
                 .await
         };
-        let (fed, ended) = tokio::join!(feed, child.wait_with_output());
-        match ended.map_err(broken)? {
-            ended if ended.status.success() => fed.map_err(broken),
-            ended => Err(failure(
-                &String::from_utf8_lossy(&ended.stderr),
-                ended.status,
+        let (fed, result) = tokio::join!(feed, child.wait_with_output());
+        match result.map_err(broken)? {
+            result if result.status.success() => fed.map_err(broken),
+            result => Err(failure(
+                &String::from_utf8_lossy(&result.stderr),
+                result.status,
             )),
         }
     }
 }
 
-fn failure(said: &str, status: std::process::ExitStatus) -> Failure {
-    let first = said
+fn failure(stderr: &str, status: std::process::ExitStatus) -> Failure {
+    let first = stderr
         .lines()
         .find(|line| line.contains("Error"))
-        .or(said.lines().next());
+        .or(stderr.lines().next());
     let reason = first.map_or(format!("DuckDB exited with {status}"), |line| {
         format!("DuckDB: {line}")
     });
-    if first.is_some_and(|line| REFUSALS.iter().any(|refusal| line.starts_with(refusal))) {
+    if first.is_some_and(|line| {
+        PERMANENT_ERRORS
+            .iter()
+            .any(|prefix| line.starts_with(prefix))
+    }) {
         return Failure::Permanent(reason);
     }
-    Failure::unavailable(match HINTS.iter().find(|(words, _)| said.contains(words)) {
-        Some((_, hint)) => format!("{reason}\nhint: {hint}"),
-        None => reason,
-    })
+    Failure::unavailable(
+        match HINTS.iter().find(|(words, _)| stderr.contains(words)) {
+            Some((_, hint)) => format!("{reason}\nhint: {hint}"),
+            None => reason,
+        },
+    )
 }

@@ -27,10 +27,10 @@ use crate::http::now;
 use crate::http::transport::Transport;
 
 /// The timeout for connecting and for loading credentials.
-const CONNECT: Duration = Duration::from_secs(10);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// How long before their expiry credentials are renewed.
-const RENEWAL: Duration = Duration::from_mins(5);
+const RENEWAL_MARGIN: Duration = Duration::from_mins(5);
 
 /// A bucket and an optional directory. The names contain only characters that need no escaping in a URL or in SQL.
 #[derive(Debug, Clone)]
@@ -44,14 +44,14 @@ pub struct Location {
 impl Location {
     /// Parses a bucket URL.
     pub fn read(written: &str) -> Result<Self, &'static str> {
-        let wrong = "the value is not a valid bucket URL\n\
+        let message = "the value is not a valid bucket URL\n\
             hint: write s3://BUCKET/DIRECTORY or gs://BUCKET/DIRECTORY, using only letters, digits, `-`, `_` and \
             `.`";
         let (scheme, path) = written
             .trim()
             .trim_end_matches('/')
             .split_once("://")
-            .ok_or(wrong)?;
+            .ok_or(message)?;
         let is_plain = |part: &str| {
             !matches!(part, "" | "." | "..")
                 && part
@@ -63,7 +63,7 @@ impl Location {
                 is_google: scheme == "gs",
                 path: format!("{path}/"),
             }),
-            _ => Err(wrong),
+            _ => Err(message),
         }
     }
 }
@@ -119,7 +119,7 @@ impl Stage {
             environment: OnceCell::new(),
             credentials: Mutex::default(),
             // Allow private addresses, because the store may be reached through a private network endpoint.
-            client: transport.client(CONNECT, true).into(),
+            client: transport.client(CONNECT_TIMEOUT, true).into(),
         }
     }
 
@@ -128,11 +128,11 @@ impl Stage {
         let path = &self.settings.location.path;
         let written = self.settings.endpoint.clone();
         // `AWS_ENDPOINT_URL` is ignored, because it may name an emulator for the queue while the bucket is in AWS.
-        let own = Service::S3.custom_url(environment);
+        let custom_url = Service::S3.custom_url(environment);
         let shared = environment
             .endpoint_url()
             .map(|url| url.trim_end_matches('/'));
-        if let Some(endpoint) = written.or(own.filter(|url| Some(url.as_str()) != shared)) {
+        if let Some(endpoint) = written.or(custom_url.filter(|url| Some(url.as_str()) != shared)) {
             return Ok(format!("{}/{path}", endpoint.trim_end_matches('/')));
         }
         let host = Service::S3.host(environment, region)?;
@@ -152,12 +152,12 @@ impl Stage {
             region: self.settings.region.as_deref(),
             endpoint: None,
             key: self.settings.key.clone(),
-            timeout: CONNECT,
+            timeout: CONNECT_TIMEOUT,
             retry: RetryConfig::disabled(),
         };
         let environment = self
             .environment
-            .get_or_init(|| Box::pin(calls.config_through(self.settings.proxy.clone())))
+            .get_or_init(|| Box::pin(calls.config_with_proxy(self.settings.proxy.clone())))
             .await;
         let region = environment.region().ok_or_else(|| {
             Failure::unavailable("the bucket's region is not known\nhint: set `merge.region`")
@@ -166,10 +166,12 @@ impl Stage {
         let directory = self
             .directory_url(environment, region)
             .map_err(|error| Failure::unavailable(error.to_string()))?;
-        let mut known = self.credentials.lock().await;
-        let lasting = known
-            .take()
-            .filter(|known| known.expiry().is_none_or(|end| end > now() + RENEWAL));
+        let mut cached = self.credentials.lock().await;
+        let lasting = cached.take().filter(|cached| {
+            cached
+                .expiry()
+                .is_none_or(|end| end > now() + RENEWAL_MARGIN)
+        });
         let missing = |cause: String| {
             let hint = "set `merge.access_key` and `merge.secret`, or give the worker a role";
             Failure::unavailable(format!(
@@ -190,7 +192,7 @@ impl Stage {
             name: name.unwrap_or_default().to_owned(),
             url: directory.trim_end_matches('/').to_owned(),
             region: region.to_owned(),
-            credentials: known.insert(credentials).clone(),
+            credentials: cached.insert(credentials).clone(),
             time: now(),
             send: Arc::new(move |request| client.request(request.map(Full::new))),
         })

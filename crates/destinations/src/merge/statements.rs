@@ -156,7 +156,7 @@ impl Statements {
         let [fields @ .., seen_at] = FIELDS;
         let (lines, stage) = dialect.lines(table);
         let columns: Vec<_> = fields.into_iter().chain(MARKERS).collect();
-        let each = |write: &dyn Fn((&str, ColumnType)) -> String, between: &str| {
+        let join_fields = |write: &dyn Fn((&str, ColumnType)) -> String, between: &str| {
             columns
                 .iter()
                 .copied()
@@ -164,7 +164,7 @@ impl Statements {
                 .collect::<Vec<_>>()
                 .join(between)
         };
-        let declared = each(
+        let declared = join_fields(
             &|(name, kind)| format!("{name} {}", dialect.type_of(kind)),
             ",\n    ",
         );
@@ -180,10 +180,10 @@ impl Statements {
         let values = fields
             .map(|field| format!("{} AS {}", dialect.value(field), field.0))
             .join(",\n            ");
-        let effect = dialect.value(fields[0]);
+        let key_column = dialect.value(fields[0]);
         let seen_at = dialect.value(seen_at);
-        let names = each(&|(name, _)| name.into(), ", ");
-        let from = each(&|(name, _)| format!("s.{name}"), ", ");
+        let names = join_fields(&|(name, _)| name.into(), ", ");
+        let from = join_fields(&|(name, _)| format!("s.{name}"), ", ");
         let repeat = dialect.repeat();
         let merge = format!(
             "MERGE INTO {table} AS t
@@ -192,8 +192,8 @@ USING (
         SELECT
             {values},
             {seen_at} AS first_seen_at,
-            max({seen_at}) OVER (PARTITION BY {effect}) AS last_seen_at,
-            row_number() OVER (PARTITION BY {effect} ORDER BY {seen_at}) AS nth
+            max({seen_at}) OVER (PARTITION BY {key_column}) AS last_seen_at,
+            row_number() OVER (PARTITION BY {key_column} ORDER BY {seen_at}) AS nth
         FROM {lines}
     ) AS copies WHERE nth = 1
 ) AS s ON t.effect = s.effect

@@ -51,11 +51,11 @@ impl Warehouse {
         }
     }
 
-    async fn ask(&self, query: &str) -> String {
+    async fn query(&self, query: &str) -> String {
         match self {
-            Self::Postgres(sql, _) => sql.ask(query).await,
+            Self::Postgres(sql, _) => sql.query(query).await,
             Self::DuckDb(directory) => {
-                duckdb::ask(&directory.path().join("it's a.duckdb"), query).unwrap()
+                duckdb::query(&directory.path().join("it's a.duckdb"), query).unwrap()
             }
         }
     }
@@ -73,11 +73,11 @@ async fn deliver_all(to: &Merge, events: impl Iterator<Item = Event>) -> Vec<Res
 }
 
 #[tokio::test]
-async fn an_effect_is_one_row_as_it_came_and_only_its_last_marker_moves() {
-    let odd = r#""id":"a\u0000'ä","generation""#;
+async fn an_event_is_stored_unchanged_in_one_row_and_a_duplicate_updates_only_its_last_marker() {
+    let unusual_id = r#""id":"a\u0000'ä","generation""#;
     let mut first = sample("ann", "e'1", 1)
         .with("identity", "base64")
-        .with("\"generation\"", odd);
+        .with("\"generation\"", unusual_id);
     first.body = "AP8n".into();
     let other_body = sample("ann", "e'1", 2);
     let large = Event {
@@ -94,7 +94,7 @@ async fn an_effect_is_one_row_as_it_came_and_only_its_last_marker_moves() {
             coalesce(context->>'id', 'none'), md5(body), extract(epoch FROM first_seen_at)::int, extract(epoch FROM last_seen_at)::int
             FROM events ORDER BY key";
         assert_eq!(
-            warehouse.ask(rows).await,
+            warehouse.query(rows).await,
             "effect of e'1|ann|acme|orders|e'1|hmac.paid|1700000000|none|a\u{fffd}'ä|6a752590bc25be1ba1e3cf0eb66aa0ee|10|30\n\
              effect of e2|bob|acme|orders|e2|hmac.paid|1700000000|none|none|b561f87202d04959e37588ee05cf5b10|15|15"
         );
@@ -102,22 +102,21 @@ async fn an_effect_is_one_row_as_it_came_and_only_its_last_marker_moves() {
 }
 
 #[tokio::test]
-async fn a_repeat_by_a_slow_clock_writes_too_so_that_its_commit_waits_for_a_standby() {
+async fn a_duplicate_from_a_slow_clock_still_writes_so_that_its_commit_waits_for_a_standby() {
     let [warehouse, _] = Warehouse::both().await;
     let mut rows = Vec::new();
     for at in [20, 20, 10] {
         let line = seen(&sample("ann", "e1", 1), at);
         warehouse.settings().write(&[line]).await.unwrap();
         let row = "SELECT xmin, extract(epoch FROM last_seen_at)::int FROM events";
-        rows.push(warehouse.ask(row).await);
+        rows.push(warehouse.query(row).await);
     }
     assert!(rows.iter().all(|row| row.ends_with("|20")), "{rows:?}");
     assert!(rows[0] != rows[1] && rows[1] != rows[2], "{rows:?}");
 }
 
 #[tokio::test]
-async fn workers_take_turns_however_they_spell_the_table_but_not_with_its_namesake_in_another_schema()
- {
+async fn the_table_lock_ignores_spelling_but_distinguishes_schemas() {
     let [warehouse, _] = Warehouse::both().await;
     let Warehouse::Postgres(sql, _) = &warehouse else {
         unreachable!()
@@ -132,7 +131,7 @@ async fn workers_take_turns_however_they_spell_the_table_but_not_with_its_namesa
             .await
             .unwrap();
     };
-    sql.ask("CREATE SCHEMA other").await;
+    sql.query("CREATE SCHEMA other").await;
     // The first iteration creates the table. The last iteration holds the lock that earlier releases use.
     for (table, lock) in [
         ("Events", "public.events"),
@@ -140,7 +139,7 @@ async fn workers_take_turns_however_they_spell_the_table_but_not_with_its_namesa
         ("public.Events", "public.events"),
         ("Events", "events"),
     ] {
-        sql.ask(&format!(
+        sql.query(&format!(
             "SELECT pg_advisory_lock(hashtextextended('{lock}', 0))"
         ))
         .await;
@@ -148,17 +147,17 @@ async fn workers_take_turns_however_they_spell_the_table_but_not_with_its_namesa
             let waiting = "SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'advisory' AND datname = current_database()";
             until(sql, waiting, "1").await;
             write("other.events").await;
-            sql.ask("SELECT pg_advisory_unlock_all()").await;
+            sql.query("SELECT pg_advisory_unlock_all()").await;
         });
     }
 }
 
 #[tokio::test]
-async fn an_event_that_is_refused_fails_alone() {
+async fn a_rejected_event_does_not_fail_other_events() {
     for warehouse in Warehouse::both().await {
         let to = Merge::new(warehouse.settings());
         warehouse
-            .ask(
+            .query(
                 &to.statements()
                     .create
                     .replace("PRIMARY", "CHECK (id <> 'e6'), PRIMARY"),
@@ -169,18 +168,18 @@ async fn an_event_that_is_refused_fails_alone() {
             "e1" => event.with("2023-11-14T22:13:20Z", "noon"),
             _ => event,
         });
-        let answers = deliver_all(&to, events).await;
-        let refused = answers
+        let results = deliver_all(&to, events).await;
+        let rejected = results
             .iter()
-            .map(|answer| u8::from(matches!(answer, Err(Failure::Permanent(_)))));
+            .map(|result| u8::from(matches!(result, Err(Failure::Permanent(_)))));
         assert_eq!(
-            refused.collect::<Vec<_>>(),
+            rejected.collect::<Vec<_>>(),
             [0, 1, 0, 0, 0, 0, 1, 0],
-            "{answers:?}"
+            "{results:?}"
         );
         assert_eq!(
             warehouse
-                .ask("SELECT string_agg(id, ' ' ORDER BY id) FROM events")
+                .query("SELECT string_agg(id, ' ' ORDER BY id) FROM events")
                 .await,
             "e0 e2 e3 e4 e5 e7"
         );
@@ -188,16 +187,16 @@ async fn an_event_that_is_refused_fails_alone() {
 }
 
 #[tokio::test]
-async fn a_check_leaves_nothing_and_a_table_of_another_shape_is_an_outage() {
+async fn a_check_writes_nothing_and_a_schema_mismatch_is_an_outage() {
     for warehouse in Warehouse::both().await {
         let to = Merge::new(warehouse.settings());
         to.check().await.unwrap();
-        warehouse.ask("CREATE TABLE events (effect text)").await;
-        let answers = deliver_all(&to, [sample("a", "e1", 1)].into_iter()).await;
-        for answer in [to.check().await, answers[0].clone()] {
+        warehouse.query("CREATE TABLE events (effect text)").await;
+        let results = deliver_all(&to, [sample("a", "e1", 1)].into_iter()).await;
+        for result in [to.check().await, results[0].clone()] {
             assert!(
-                matches!(&answer, Err(Failure::Unavailable { reason, .. }) if reason.contains("column")),
-                "{answer:?}"
+                matches!(&result, Err(Failure::Unavailable { reason, .. }) if reason.contains("column")),
+                "{result:?}"
             );
         }
     }
@@ -218,35 +217,35 @@ async fn events_share_transactions_of_at_most_the_limit_and_two_workers_take_tur
     deliver_all(&one, events("a")).await;
     assert_eq!(
         warehouse
-            .ask("SELECT count(*), count(DISTINCT xmin::text) FROM events")
+            .query("SELECT count(*), count(DISTINCT xmin::text) FROM events")
             .await,
         "500|10"
     );
-    warehouse.ask("DROP TABLE events").await;
+    warehouse.query("DROP TABLE events").await;
     let (first, second) = tokio::join!(
         deliver_all(&one, events("b")),
         deliver_all(&other, events("b"))
     );
     assert_eq!([first, second].concat(), vec![Ok(()); 1_000]);
-    assert_eq!(warehouse.ask("SELECT count(*) FROM events").await, "500");
+    assert_eq!(warehouse.query("SELECT count(*) FROM events").await, "500");
 }
 
 #[tokio::test]
-async fn a_batch_that_takes_too_long_is_an_outage_and_leaves_nothing() {
+async fn a_batch_timeout_is_an_outage_and_rolls_back() {
     let [warehouse, _] = Warehouse::both().await;
     let to = Merge::new(MergeSettings {
         timeout: Duration::from_secs(1),
         ..warehouse.settings()
     });
-    warehouse.ask(&to.statements().create).await;
-    warehouse.ask("BEGIN; LOCK events").await;
-    let answers = deliver_all(&to, [sample("a", "e1", 1)].into_iter()).await;
+    warehouse.query(&to.statements().create).await;
+    warehouse.query("BEGIN; LOCK events").await;
+    let results = deliver_all(&to, [sample("a", "e1", 1)].into_iter()).await;
     assert!(
-        matches!(&answers[0], Err(Failure::Unavailable { reason, .. }) if reason.contains("raise `timeout`")),
-        "{answers:?}"
+        matches!(&results[0], Err(Failure::Unavailable { reason, .. }) if reason.contains("raise `timeout`")),
+        "{results:?}"
     );
     assert_eq!(
-        warehouse.ask("COMMIT; SELECT count(*) FROM events").await,
+        warehouse.query("COMMIT; SELECT count(*) FROM events").await,
         "0"
     );
 }
@@ -258,17 +257,17 @@ async fn a_batch_that_the_server_cancels_is_an_outage() {
     let cancel = "CREATE FUNCTION cancel() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN RAISE query_canceled; END $$;
         CREATE TRIGGER cancel BEFORE INSERT ON events EXECUTE FUNCTION cancel()";
     warehouse
-        .ask(&format!("{}; {cancel}", to.statements().create))
+        .query(&format!("{}; {cancel}", to.statements().create))
         .await;
-    let answers = deliver_all(&to, [sample("a", "e1", 1)].into_iter()).await;
+    let results = deliver_all(&to, [sample("a", "e1", 1)].into_iter()).await;
     assert!(
-        matches!(&answers[0], Err(Failure::Unavailable { reason, .. }) if reason.contains("57014")),
-        "{answers:?}"
+        matches!(&results[0], Err(Failure::Unavailable { reason, .. }) if reason.contains("57014")),
+        "{results:?}"
     );
 }
 
 #[test]
-fn the_statements_of_snowflake_and_bigquery_and_a_staged_line_are_as_in_their_files() {
+fn snowflake_and_bigquery_statements_and_a_staged_line_match_their_snapshots() {
     let [amazon, google] =
         [" S3://lake/hookgate/ ", "gs://lake/hookgate"].map(|url| Location::read(url).unwrap());
     for (file, text) in [

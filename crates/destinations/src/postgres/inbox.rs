@@ -10,7 +10,7 @@ use std::time::Duration;
 use hookgate_delivery::outcome::{FailedAttempt, Failure};
 use hookgate_message::Received;
 use hookgate_postgres::batch::StatementBatcher;
-use hookgate_postgres::{Database, within};
+use hookgate_postgres::{Database, with_timeout};
 use tokio_postgres::types::{ToSql, Type};
 
 /// The maximum size of a body in a batch. A larger one would gain little, and would delay the other events.
@@ -104,7 +104,7 @@ impl BatchedInbox {
         let statement = database.sql(INSERT);
         let connection = database.connection().await;
         let connection = connection.map_err(FailedAttempt::unreachable)?;
-        let inserted = within(
+        let inserted = with_timeout(
             self.timeout,
             connection.query_typed(&statement, &parameters),
         )

@@ -29,8 +29,12 @@ fn inbox(database: DatabaseSettings) -> PostgresSettings {
 }
 
 /// Creates a function whose body is `statements`, and returns the settings of an inbox destination that also calls it.
-async fn calling(sql: &Sql, database: DatabaseSettings, statements: &str) -> PostgresSettings {
-    sql.ask(&format!(
+async fn settings_with_function(
+    sql: &Sql,
+    database: DatabaseSettings,
+    statements: &str,
+) -> PostgresSettings {
+    sql.query(&format!(
         "CREATE OR REPLACE FUNCTION effect(event hookgate.webhook_events) RETURNS void LANGUAGE plpgsql
          AS $$ BEGIN {statements}; END $$"
     ))
@@ -46,12 +50,12 @@ async fn deliver(to: &Postgres, event: Event) -> Result<(), Failure> {
 }
 
 #[tokio::test]
-async fn the_inbox_has_an_event_as_it_came_and_once_for_each_destination() {
+async fn the_inbox_stores_an_event_unchanged_and_once_per_destination() {
     let (sql, database) = migrated().await;
-    let odd = r#""id":"a\u0000b\\u0000'","generation""#;
+    let unusual_id = r#""id":"a\u0000b\\u0000'","generation""#;
     let mut event = sample("ann", "e1", 1)
         .with("identity", "base64")
-        .with("\"generation\"", odd);
+        .with("\"generation\"", unusual_id);
     event.body = "AP8n".into();
     for name in ["shop", "shop", "audit"] {
         let name = name.into();
@@ -66,20 +70,20 @@ async fn the_inbox_has_an_event_as_it_came_and_once_for_each_destination() {
     let rest =
         "effect of e1|ann|acme|orders|e1|hmac.paid|1700000000|t|a\u{fffd}b\\u0000'|\\x00ff27";
     assert_eq!(
-        sql.ask(rows).await,
+        sql.query(rows).await,
         format!("1|shop|{rest}\n2|audit|{rest}")
     );
 }
 
 #[tokio::test]
-async fn one_event_in_many_attempts_at_once_has_one_effect_and_no_error_within_the_pool() {
+async fn concurrent_attempts_apply_an_event_once_without_errors_or_exceeding_the_pool() {
     let (sql, mut database) = migrated().await;
     database.max_connections = 3;
-    sql.ask("CREATE TABLE wallet AS SELECT 0 balance").await;
+    sql.query("CREATE TABLE wallet AS SELECT 0 balance").await;
     let slow = "PERFORM pg_sleep(0.2); UPDATE wallet SET balance = balance + 100";
-    let to = Postgres::new(calling(&sql, database, slow).await);
-    let ended = join_all((0..20).map(|_| deliver(&to, sample("a", "e1", 1)))).await;
-    assert_eq!(ended, vec![Ok(()); 20]);
+    let to = Postgres::new(settings_with_function(&sql, database, slow).await);
+    let result = join_all((0..20).map(|_| deliver(&to, sample("a", "e1", 1)))).await;
+    assert_eq!(result, vec![Ok(()); 20]);
     let seen = "SELECT balance, repeats, (
             SELECT count(*) FROM pg_stat_activity WHERE datname = current_database() AND application_name = 'hookgate-worker'
         ) FROM wallet, hookgate.processed_events";
@@ -87,9 +91,9 @@ async fn one_event_in_many_attempts_at_once_has_one_effect_and_no_error_within_t
 }
 
 #[tokio::test]
-async fn each_error_is_of_its_kind_and_leaves_nothing() {
+async fn each_error_is_classified_and_rolls_back() {
     let (sql, database) = migrated().await;
-    sql.ask("CREATE TABLE late (n int UNIQUE DEFERRABLE INITIALLY DEFERRED)")
+    sql.query("CREATE TABLE late (n int UNIQUE DEFERRABLE INITIALLY DEFERRED)")
         .await;
     for (statements, kind, code) in [
         ("RAISE 'no'", "Permanent", "P0001"),
@@ -116,39 +120,39 @@ async fn each_error_is_of_its_kind_and_leaves_nothing() {
             "57P01",
         ),
     ] {
-        let to = Postgres::new(calling(&sql, database.clone(), statements).await);
-        let said = format!(
+        let to = Postgres::new(settings_with_function(&sql, database.clone(), statements).await);
+        let message = format!(
             "{:?}",
             deliver(&to, sample("a", "e1", 1)).await.unwrap_err()
         );
         assert!(
-            said.starts_with(kind) && said.contains(code),
-            "{statements}: {said}"
+            message.starts_with(kind) && message.contains(code),
+            "{statements}: {message}"
         );
-        assert_eq!(sql.ask(ROWS).await, "0|0", "{statements}");
+        assert_eq!(sql.query(ROWS).await, "0|0", "{statements}");
     }
 }
 
 #[tokio::test]
-async fn a_statement_that_runs_out_of_time_is_cancelled_and_through_a_pooler_by_its_roles_limit() {
+async fn a_slow_statement_is_cancelled_directly_or_by_the_role_timeout_behind_a_pooler() {
     let (sql, direct) = migrated().await;
     let pooler = Server::shared().pooler().unwrap();
     let pooled = DatabaseSettings::from_url(&pooler.url(&sql.name)).unwrap();
     for (database, limit) in [(direct, "0"), (pooled, "3s")] {
-        sql.ask(&format!(
+        sql.query(&format!(
             "ALTER ROLE postgres IN DATABASE {} SET statement_timeout = '{limit}'",
             sql.name
         ))
         .await;
         let to = Postgres::new(PostgresSettings {
             timeout: Duration::from_secs(1),
-            ..calling(&sql, database, "PERFORM pg_sleep(600)").await
+            ..settings_with_function(&sql, database, "PERFORM pg_sleep(600)").await
         });
         let late = Failure::transient("the transaction did not finish within 1s");
         assert_eq!(deliver(&to, sample("a", "e1", 1)).await, Err(late));
         let asleep = "SELECT count(*) FROM pg_stat_activity WHERE datname = current_database() AND wait_event = 'PgSleep'";
         until(&sql, asleep, "0").await;
-        assert_eq!(sql.ask(ROWS).await, "0|0");
+        assert_eq!(sql.query(ROWS).await, "0|0");
     }
 }
 
@@ -160,23 +164,23 @@ async fn an_event_is_not_done_before_its_commit_is_as_durable_as_the_server_can_
     )
     .unwrap();
     let (sql, database) = migrated_at(&server).await;
-    let hasty = Postgres::new(PostgresSettings {
+    let short_timeout = Postgres::new(PostgresSettings {
         timeout: Duration::from_secs(1),
         ..inbox(database.clone())
     });
-    assert!(deliver(&hasty, sample("a", "e1", 1)).await.is_err());
+    assert!(deliver(&short_timeout, sample("a", "e1", 1)).await.is_err());
     // The wait for the standby was cancelled, so the row is committed only on the primary.
     until(&sql, ROWS, "1|1").await;
-    assert!(deliver(&hasty, sample("a", "e1", 1)).await.is_err());
+    assert!(deliver(&short_timeout, sample("a", "e1", 1)).await.is_err());
     let _standby = server.standby().unwrap();
     deliver(&Postgres::new(inbox(database)), sample("a", "e1", 1))
         .await
         .unwrap();
-    assert_eq!(sql.ask(ROWS).await, "1|1");
+    assert_eq!(sql.query(ROWS).await, "1|1");
 }
 
 #[tokio::test]
-async fn the_documented_query_gives_out_each_keys_events_one_after_another() {
+async fn the_documented_query_returns_the_events_of_each_key_in_order() {
     let page = include_str!("../../../../docs/guides/postgres.md");
     let take = page
         .split("```")
@@ -188,12 +192,12 @@ async fn the_documented_query_gives_out_each_keys_events_one_after_another() {
         deliver(&to, sample(&id[..1], id, 1)).await.unwrap();
     }
     let other = Server::shared().connect(&one.name).await.unwrap();
-    assert_eq!(one.ask(&take).await, "a1");
-    assert_eq!(other.ask(&format!("{take} COMMIT")).await, "b1");
-    assert_eq!(other.ask(&format!("{take} COMMIT")).await, "");
-    one.ask("ROLLBACK").await;
+    assert_eq!(one.query(&take).await, "a1");
+    assert_eq!(other.query(&format!("{take} COMMIT")).await, "b1");
+    assert_eq!(other.query(&format!("{take} COMMIT")).await, "");
+    one.query("ROLLBACK").await;
     for id in ["a1", "a2", ""] {
-        assert_eq!(other.ask(&format!("{take} COMMIT")).await, id);
+        assert_eq!(other.query(&format!("{take} COMMIT")).await, id);
     }
 }
 
@@ -256,22 +260,22 @@ async fn concurrent_events_share_a_transaction_and_get_the_same_rows_as_alone() 
         deliver_all(&to, &events).await,
         [true, false, false, true].map(Ok)
     );
-    assert_eq!(sql.ask(TRANSACTIONS).await, "3|2");
+    assert_eq!(sql.query(TRANSACTIONS).await, "3|2");
 
     let rows = "SELECT to_jsonb(e) - 'position' FROM hookgate.webhook_events e ORDER BY position";
-    let batched = sql.ask(rows).await;
-    sql.ask("TRUNCATE hookgate.processed_events, hookgate.webhook_events")
+    let batched = sql.query(rows).await;
+    sql.query("TRUNCATE hookgate.processed_events, hookgate.webhook_events")
         .await;
     for event in events {
         deliver(&to, event).await.unwrap();
     }
-    assert_eq!(sql.ask(rows).await, batched);
+    assert_eq!(sql.query(rows).await, batched);
 }
 
 #[tokio::test]
 async fn a_rejected_event_fails_no_other_event_of_its_batch() {
     let (sql, database) = migrated().await;
-    sql.ask("ALTER TABLE hookgate.webhook_events ADD CHECK (id <> 'b')")
+    sql.query("ALTER TABLE hookgate.webhook_events ADD CHECK (id <> 'b')")
         .await;
     let results = deliver_all(&Postgres::new(inbox(database)), &events("a b c")).await;
     assert!(
@@ -281,18 +285,18 @@ async fn a_rejected_event_fails_no_other_event_of_its_batch() {
         ),
         "{results:?}"
     );
-    assert_eq!(sql.ask(ROWS).await, "2|2");
+    assert_eq!(sql.query(ROWS).await, "2|2");
 }
 
 #[tokio::test]
 async fn a_function_or_a_trigger_has_a_transaction_for_each_event() {
     let (sql, database) = migrated().await;
-    let to = Postgres::new(calling(&sql, database.clone(), "NULL").await);
+    let to = Postgres::new(settings_with_function(&sql, database.clone(), "NULL").await);
     assert_eq!(
         deliver_all(&to, &events("a b")).await,
         [Ok(false), Ok(false)]
     );
-    sql.ask(
+    sql.query(
         "CREATE FUNCTION wake() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN RETURN NULL; END $$;
          CREATE TRIGGER wake AFTER INSERT ON hookgate.webhook_events EXECUTE FUNCTION wake()",
     )
@@ -302,7 +306,7 @@ async fn a_function_or_a_trigger_has_a_transaction_for_each_event() {
         deliver_all(&to, &events("c d")).await,
         [Ok(false), Ok(false)]
     );
-    assert_eq!(sql.ask(TRANSACTIONS).await, "4|4");
+    assert_eq!(sql.query(TRANSACTIONS).await, "4|4");
 }
 
 #[tokio::test]

@@ -27,23 +27,27 @@ async fn credit(event: Webhook, transaction: &Transaction<'_>) -> Result<(), Fai
 }
 
 fn wallet(database: DatabaseSettings, seconds: u64) -> Destination<impl Deliver> {
-    let within = Duration::from_secs(seconds);
+    let time_limit = Duration::from_secs(seconds);
     Destination {
-        call: InTransaction::new("wallet", database, within, None, |event, transaction| {
-            Box::pin(credit(event, transaction))
-        }),
+        call: InTransaction::new(
+            "wallet",
+            database,
+            time_limit,
+            None,
+            |event, transaction| Box::pin(credit(event, transaction)),
+        ),
         breaker: Breaker::new(Limits::default()),
     }
 }
 
 async fn attempt(to: &Destination<impl Deliver>, id: &str) -> Result<(), Failure> {
-    let whole = sample("a", id, 1).whole();
+    let message = sample("a", id, 1).whole();
     let turn = to
         .turn(hookgate_delivery::retries::Retries::new(&to.breaker, false).probe_order("acme", "a"))
         .await;
     let outcome = to
         .attempt(
-            &Event::read(&whole).unwrap(),
+            &Event::read(&message).unwrap(),
             turn,
             &mut hookgate_delivery::outcome::ResponseCapture::default(),
         )
@@ -52,26 +56,26 @@ async fn attempt(to: &Destination<impl Deliver>, id: &str) -> Result<(), Failure
 }
 
 #[tokio::test]
-async fn one_event_in_two_handlers_at_once_is_applied_by_one() {
+async fn only_one_of_two_concurrent_handlers_applies_an_event() {
     let (sql, database) = migrated().await;
-    sql.ask("CREATE TABLE wallet AS SELECT 0 balance").await;
-    sql.ask("BEGIN; LOCK wallet").await;
+    sql.query("CREATE TABLE wallet AS SELECT 0 balance").await;
+    sql.query("BEGIN; LOCK wallet").await;
     let to = wallet(database, 30);
     let both_wait = async {
         let waiting = "SELECT pg_stat_clear_snapshot();
             SELECT count(*) FROM pg_stat_activity WHERE datname = current_database() AND wait_event_type = 'Lock'";
         until(&sql, waiting, "\n2").await;
-        sql.ask("COMMIT").await;
+        sql.query("COMMIT").await;
     };
-    let ended = tokio::join!(attempt(&to, "e1"), attempt(&to, "e1"), both_wait);
-    assert_eq!(ended, (Ok(()), Ok(()), ()));
-    assert_eq!(sql.ask(STATE).await, "100|1");
+    let result = tokio::join!(attempt(&to, "e1"), attempt(&to, "e1"), both_wait);
+    assert_eq!(result, (Ok(()), Ok(()), ()));
+    assert_eq!(sql.query(STATE).await, "100|1");
 }
 
 #[tokio::test]
-async fn a_handler_that_ends_badly_leaves_nothing_and_spoils_no_connection() {
+async fn a_failed_handler_rolls_back_and_leaves_connections_usable() {
     let (sql, mut database) = migrated().await;
-    sql.ask("CREATE TABLE wallet AS SELECT 0 balance").await;
+    sql.query("CREATE TABLE wallet AS SELECT 0 balance").await;
     database.max_connections = 1;
     let to = wallet(database, 3);
     let ways = [
@@ -93,17 +97,17 @@ async fn a_handler_that_ends_badly_leaves_nothing_and_spoils_no_connection() {
         ),
     ];
     for (good, (id, expected)) in (1..).zip(ways) {
-        let said = format!("{:?}", attempt(&to, id).await.unwrap_err());
-        assert!(said.starts_with(expected), "{id}: {said}");
+        let message = format!("{:?}", attempt(&to, id).await.unwrap_err());
+        assert!(message.starts_with(expected), "{id}: {message}");
         attempt(&to, &format!("after it {id}")).await.unwrap();
-        assert_eq!(sql.ask(STATE).await, format!("{good}00|{good}"), "{id}");
+        assert_eq!(sql.query(STATE).await, format!("{good}00|{good}"), "{id}");
     }
 }
 
 #[tokio::test]
 async fn a_worker_that_is_frozen_in_its_transaction_loses_its_locks() {
     let (sql, database) = migrated().await;
-    sql.ask("CREATE TABLE wallet AS SELECT 0 balance").await;
+    sql.query("CREATE TABLE wallet AS SELECT 0 balance").await;
     let frozen = wallet(database.clone(), 3);
     let other = wallet(database, 30);
     let mut hanging = Box::pin(attempt(&frozen, "hangs"));
@@ -116,31 +120,31 @@ async fn a_worker_that_is_frozen_in_its_transaction_loses_its_locks() {
     }
     // The frozen attempt is no longer polled, so its client-side timeout cannot release the lock.
     attempt(&other, "e1").await.unwrap();
-    assert_eq!(sql.ask(STATE).await, "100|1");
+    assert_eq!(sql.query(STATE).await, "100|1");
 }
 
 #[tokio::test]
 async fn a_handlers_own_transient_failure_closes_no_connection() {
     let (sql, database) = migrated().await;
-    sql.ask("CREATE TABLE wallet AS SELECT 0 balance").await;
+    sql.query("CREATE TABLE wallet AS SELECT 0 balance").await;
     let others = "SELECT pid FROM pg_stat_activity WHERE datname = current_database() AND backend_type = 'client backend'
         AND pid <> pg_backend_pid()";
     let to = wallet(database, 30);
     attempt(&to, "e1").await.unwrap();
-    let before = sql.ask(others).await;
+    let before = sql.query(others).await;
     assert_eq!(
         attempt(&to, "defers").await,
         Err(Failure::transient("later"))
     );
     attempt(&to, "e2").await.unwrap();
-    assert_eq!(sql.ask(others).await, before);
-    assert_eq!(sql.ask(STATE).await, "200|2");
+    assert_eq!(sql.query(others).await, before);
+    assert_eq!(sql.query(STATE).await, "200|2");
 }
 
 #[tokio::test]
-async fn a_guarded_handler_is_called_for_the_next_sequence_alone() {
+async fn a_guarded_handler_is_called_only_for_the_next_sequence_number() {
     let (sql, database) = migrated().await;
-    sql.ask("CREATE TABLE wallet AS SELECT 0 balance").await;
+    sql.query("CREATE TABLE wallet AS SELECT 0 balance").await;
     let to = InTransaction::new(
         "wallet",
         database,
@@ -157,9 +161,9 @@ async fn a_guarded_handler_is_called_for_the_next_sequence_alone() {
         ("other", "0", "Err(OutOfOrder", "100|1"),
         ("e1", "1", "Ok", "200|2"),
     ] {
-        let whole = hookgate_delivery::testing::numbered(id, sequence, 1).whole();
-        let ended = format!("{:?}", to.deliver(&Event::read(&whole).unwrap()).await);
-        assert!(ended.starts_with(expected), "{id}: {ended}");
-        assert_eq!(sql.ask(STATE).await, state, "{id}");
+        let message = hookgate_delivery::testing::numbered(id, sequence, 1).whole();
+        let result = format!("{:?}", to.deliver(&Event::read(&message).unwrap()).await);
+        assert!(result.starts_with(expected), "{id}: {result}");
+        assert_eq!(sql.query(STATE).await, state, "{id}");
     }
 }

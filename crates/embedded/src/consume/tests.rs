@@ -36,7 +36,7 @@ async fn send_body(embedded: &Embedded, key: &str, group: &str, body: String) {
     embedded.send(&message, &lease).await.unwrap();
 }
 
-fn asking(wait: Duration) -> ReceiveRequest {
+fn receive_request(wait: Duration) -> ReceiveRequest {
     ReceiveRequest {
         max: 10,
         capacity: None,
@@ -48,43 +48,43 @@ fn asking(wait: Duration) -> ReceiveRequest {
 }
 
 async fn receive(embedded: &Embedded, queue: QueueId) -> Vec<ReceivedMessage> {
-    let asked = asking(Duration::ZERO);
-    embedded.receive(queue, &asked).await.unwrap()
+    let request = receive_request(Duration::ZERO);
+    embedded.receive(queue, &request).await.unwrap()
 }
 
-fn keys(taken: &[ReceivedMessage]) -> Vec<&str> {
-    let keys = taken.iter();
-    keys.map(|taken| taken.held.message.deduplication_id.as_str())
+fn keys(received: &[ReceivedMessage]) -> Vec<&str> {
+    let keys = received.iter();
+    keys.map(|received| received.stored.message.deduplication_id.as_str())
         .collect()
 }
 
-async fn delete(embedded: &Embedded, taken: &ReceivedMessage) -> Result<(), HandleError> {
-    let handles = vec![taken.handle];
-    let done = embedded.delete(taken.handle.queue, handles).await;
+async fn delete(embedded: &Embedded, received: &ReceivedMessage) -> Result<(), HandleError> {
+    let handles = vec![received.handle];
+    let done = embedded.delete(received.handle.queue, handles).await;
     done.unwrap()[0]
 }
 
 #[tokio::test]
-async fn what_is_in_flight_stays_so_over_a_restart_and_its_handle_deletes_it() {
+async fn an_in_flight_message_and_its_handle_survive_a_restart() {
     let directory = tempfile::tempdir().unwrap();
     let clock = ManualClock::at(NOON);
     let embedded = open(directory.path(), &clock);
     for key in ["a1", "a2"] {
         send(&embedded, key, "a").await;
     }
-    let asked = ReceiveRequest {
+    let request = ReceiveRequest {
         max: 1,
-        ..asking(Duration::ZERO)
+        ..receive_request(Duration::ZERO)
     };
-    let taken = embedded.receive(QueueId::Events, &asked).await.unwrap();
-    assert_eq!(keys(&taken), ["a1"]);
-    assert_eq!(&taken[0].held.message.body[..], b"body of a1");
+    let received = embedded.receive(QueueId::Events, &request).await.unwrap();
+    assert_eq!(keys(&received), ["a1"]);
+    assert_eq!(&received[0].stored.message.body[..], b"body of a1");
     drop(embedded);
 
     let embedded = open(directory.path(), &clock);
     assert!(receive(&embedded, QueueId::Events).await.is_empty());
     assert_eq!(embedded.state(QueueId::Events).depth.in_flight, 1);
-    assert_eq!(delete(&embedded, &taken[0]).await, Ok(()));
+    assert_eq!(delete(&embedded, &received[0]).await, Ok(()));
     let next = receive(&embedded, QueueId::Events).await;
     assert_eq!(keys(&next), ["a2"]);
     assert_eq!(delete(&embedded, &next[0]).await, Ok(()));
@@ -94,7 +94,7 @@ async fn what_is_in_flight_stays_so_over_a_restart_and_its_handle_deletes_it() {
     assert_eq!(embedded.state(QueueId::Events), QueueState::default());
     let never = ReceiptHandle {
         sequence: 99,
-        ..taken[0].handle
+        ..received[0].handle
     };
     let done = embedded.delete(QueueId::Events, vec![never]).await;
     assert_eq!(done.unwrap(), [Err(HandleError::Unknown)]);
@@ -105,22 +105,22 @@ async fn a_receive_waits_for_a_message_and_for_one_that_comes_back() {
     let directory = tempfile::tempdir().unwrap();
     let clock = ManualClock::at(NOON);
     let embedded = open(directory.path(), &clock);
-    let asked = asking(Duration::from_secs(20));
-    let (taken, ()) = tokio::join!(
-        embedded.receive(QueueId::Events, &asked),
+    let request = receive_request(Duration::from_secs(20));
+    let (received, ()) = tokio::join!(
+        embedded.receive(QueueId::Events, &request),
         send(&embedded, "k", "a")
     );
-    let taken = taken.unwrap();
-    assert_eq!(keys(&taken), ["k"]);
-    let give_back = vec![(taken[0].handle, Duration::ZERO)];
-    let (again, hidden) = tokio::join!(
-        embedded.receive(QueueId::Events, &asked),
-        embedded.hide(QueueId::Events, give_back)
+    let received = received.unwrap();
+    assert_eq!(keys(&received), ["k"]);
+    let release = vec![(received[0].handle, Duration::ZERO)];
+    let (repeated, hidden) = tokio::join!(
+        embedded.receive(QueueId::Events, &request),
+        embedded.hide(QueueId::Events, release)
     );
     assert_eq!(hidden.unwrap(), [Ok(())]);
-    assert_eq!(again.unwrap()[0].held.receives, 2);
-    asked.stop.cancel();
-    let nothing = embedded.receive(QueueId::Events, &asked).await.unwrap();
+    assert_eq!(repeated.unwrap()[0].stored.receives, 2);
+    request.stop.cancel();
+    let nothing = embedded.receive(QueueId::Events, &request).await.unwrap();
     assert_eq!(nothing, [], "it does not wait any more");
 }
 
@@ -144,26 +144,30 @@ async fn a_crash_loop_ends_in_the_dead_letters_and_a_move_brings_them_back() {
     let embedded = open(directory.path(), &clock);
     let dead = receive(&embedded, QueueId::Dead).await;
     assert_eq!(keys(&dead), ["a1", "a2"]);
-    assert_eq!((dead[0].since, dead[0].held.receives), (NOON + 60_000, 3));
-    assert_eq!(dead[0].held.sent_at, NOON);
-    for taken in &dead {
-        let back = vec![(taken.handle, Duration::ZERO)];
+    assert_eq!((dead[0].since, dead[0].stored.receives), (NOON + 60_000, 3));
+    assert_eq!(dead[0].stored.sent_at, NOON);
+    for received in &dead {
+        let back = vec![(received.handle, Duration::ZERO)];
         assert_eq!(embedded.hide(QueueId::Dead, back).await.unwrap(), [Ok(())]);
     }
 
     let task = embedded.start_move(None).unwrap();
     assert_eq!(embedded.start_move(None), None, "one at a time");
-    let back = asking(Duration::from_secs(20));
-    let mut came = Vec::new();
-    while came.len() < 2 {
-        let taken = embedded.receive(QueueId::Events, &back).await.unwrap();
-        for taken in &taken {
-            assert_eq!(delete(&embedded, taken).await, Ok(()));
-            assert_eq!(taken.held.receives, 1);
+    let back = receive_request(Duration::from_secs(20));
+    let mut deliveries = Vec::new();
+    while deliveries.len() < 2 {
+        let received = embedded.receive(QueueId::Events, &back).await.unwrap();
+        for received in &received {
+            assert_eq!(delete(&embedded, received).await, Ok(()));
+            assert_eq!(received.stored.receives, 1);
         }
-        came.extend(taken.into_iter().map(|taken| taken.held.message.body));
+        deliveries.extend(
+            received
+                .into_iter()
+                .map(|received| received.stored.message.body),
+        );
     }
-    assert_eq!(came, ["body of a1", "body of a2"]);
+    assert_eq!(deliveries, ["body of a1", "body of a2"]);
     let moves = embedded.moves();
     assert_eq!((&moves[0].handle, moves[0].moved), (&task, 2));
     assert_ne!(moves[0].state, MoveStatus::Failed);
@@ -171,7 +175,7 @@ async fn a_crash_loop_ends_in_the_dead_letters_and_a_move_brings_them_back() {
 }
 
 #[tokio::test]
-async fn what_nobody_took_is_gone_with_its_retention_and_counts_no_more() {
+async fn unreceived_messages_expire_and_are_no_longer_counted() {
     let directory = tempfile::tempdir().unwrap();
     let clock = ManualClock::at(NOON);
     let embedded = open(directory.path(), &clock);
@@ -188,7 +192,7 @@ async fn what_nobody_took_is_gone_with_its_retention_and_counts_no_more() {
 /// A backlog that built up while there were no consumers, or while the gateway was stopped, must not expire before
 /// consumers have had a chance to receive it.
 #[tokio::test]
-async fn what_nobody_could_take_is_not_deleted_for_its_age() {
+async fn messages_that_could_not_be_received_do_not_expire() {
     let directory = tempfile::tempdir().unwrap();
     let clock = ManualClock::at(NOON);
     let kept = QueuePolicy::default().retention;
@@ -212,13 +216,13 @@ async fn what_nobody_could_take_is_not_deleted_for_its_age() {
     assert_eq!(state.depth.total(), 1, "nobody has come yet");
 
     // The first consumer arrives after the gateway has been running for longer than the retention period.
-    let asked = ReceiveRequest {
+    let request = ReceiveRequest {
         visibility: Duration::ZERO,
-        ..asking(Duration::ZERO)
+        ..receive_request(Duration::ZERO)
     };
     assert_eq!(
         embedded
-            .receive(QueueId::Events, &asked)
+            .receive(QueueId::Events, &request)
             .await
             .unwrap()
             .len(),
@@ -240,7 +244,7 @@ async fn what_nobody_could_take_is_not_deleted_for_its_age() {
 }
 
 #[tokio::test]
-async fn limits_from_the_start_need_no_consumer_and_spare_what_was_there() {
+async fn limits_from_the_start_need_no_consumer_and_spare_existing_messages() {
     let directory = tempfile::tempdir().unwrap();
     let clock = ManualClock::at(NOON);
     send(&open(directory.path(), &clock), "old", "a").await;
@@ -266,18 +270,18 @@ async fn limits_from_the_start_need_no_consumer_and_spare_what_was_there() {
 }
 
 #[tokio::test]
-async fn a_purge_takes_all_that_was_there() {
+async fn a_purge_deletes_all_existing_messages() {
     let directory = tempfile::tempdir().unwrap();
     let clock = ManualClock::at(NOON);
     let embedded = open(directory.path(), &clock);
     for n in 0..5 {
         send(&embedded, &format!("k{n}"), &format!("g{n}")).await;
     }
-    let asked = ReceiveRequest {
+    let request = ReceiveRequest {
         max: 1,
-        ..asking(Duration::ZERO)
+        ..receive_request(Duration::ZERO)
     };
-    embedded.receive(QueueId::Events, &asked).await.unwrap();
+    embedded.receive(QueueId::Events, &request).await.unwrap();
     assert!(embedded.purge(QueueId::Events).await.unwrap());
     assert!(!embedded.purge(QueueId::Events).await.unwrap());
     assert_eq!(embedded.state(QueueId::Events), QueueState::default());
@@ -297,8 +301,11 @@ async fn a_cancelled_move_moves_nothing_more() {
     }
     let task = embedded.start_move(None).unwrap();
     assert_eq!(embedded.cancel_move(&task), Some(0));
-    let asked = asking(Duration::from_millis(300));
-    assert_eq!(embedded.receive(QueueId::Events, &asked).await.unwrap(), []);
+    let request = receive_request(Duration::from_millis(300));
+    assert_eq!(
+        embedded.receive(QueueId::Events, &request).await.unwrap(),
+        []
+    );
     assert_eq!(embedded.moves()[0].state, MoveStatus::Cancelled);
 }
 
@@ -311,16 +318,16 @@ async fn receipts_of_deleted_and_purged_messages_end_with_their_visibility() {
         for key in ["deleted", "purged"] {
             send(&embedded, &format!("{round}-{key}"), "a").await;
         }
-        let taken = receive(&embedded, QueueId::Events).await;
-        assert_eq!(delete(&embedded, &taken[0]).await, Ok(()));
+        let received = receive(&embedded, QueueId::Events).await;
+        assert_eq!(delete(&embedded, &received[0]).await, Ok(()));
         assert!(embedded.purge(QueueId::Events).await.unwrap());
         if round == "restarted" {
             drop(embedded);
             embedded = open(directory.path(), &clock);
         }
         for expected in [Ok(()), Err(HandleError::Expired)] {
-            assert_eq!(delete(&embedded, &taken[0]).await, expected, "{round}");
-            assert_eq!(delete(&embedded, &taken[1]).await, expected, "{round}");
+            assert_eq!(delete(&embedded, &received[0]).await, expected, "{round}");
+            assert_eq!(delete(&embedded, &received[1]).await, expected, "{round}");
             clock.advance(Duration::from_secs(30));
         }
     }
@@ -368,14 +375,14 @@ async fn the_running_time_of_an_idle_gateway_survives_a_kill() {
     let clock = ManualClock::at(NOON);
     let embedded = limited_with_one_message(directory.path(), &clock).await;
     clock.advance(QueuePolicy::default().retention.saturating_sub(HOUR));
-    let ask = WriteOperation::Tidy;
+    let operation = WriteOperation::Maintain;
     let (result, done) = tokio::sync::oneshot::channel();
-    let request = crate::WriteRequest { ask, result };
+    let request = crate::WriteRequest { operation, result };
     assert!(embedded.writer.send(request).await.is_ok());
     // The writer drops the request when it takes it. It then saves the clock before it takes another request, which
     // finds nothing left to save.
     assert!(done.await.is_err());
-    embedded.ask(WriteOperation::Open).await.unwrap();
+    embedded.submit(WriteOperation::Open).await.unwrap();
 
     // A copy of the open database is what a kill leaves behind.
     let killed = tempfile::tempdir().unwrap();
@@ -429,7 +436,7 @@ async fn a_run_without_limits_does_not_count_toward_retention() {
 async fn the_running_time_of_a_dead_letter_counts_from_its_move() {
     let directory = tempfile::tempdir().unwrap();
     let clock = ManualClock::at(NOON);
-    let kept = QueuePolicy::default().kept(QueueId::Dead);
+    let kept = QueuePolicy::default().retention_for(QueueId::Dead);
     let embedded = limited_with_one_message(directory.path(), &clock).await;
     while !receive(&embedded, QueueId::Events).await.is_empty() {
         clock.advance(HOUR);

@@ -77,7 +77,8 @@ async fn record_the_fixture_of_a_new_format() {
 
     // The changes so far go into a checkpoint and a record file, and the rest stays in the log.
     let mut opened = DataDirectory::lock(directory).unwrap().reopen().unwrap();
-    let index = crate::index::MessageIndex::of(QueuePolicy::default(), opened.queues, None, NOON);
+    let index =
+        crate::index::MessageIndex::from_entries(QueuePolicy::default(), opened.queues, None, NOON);
     let pending = opened
         .log
         .prepare_checkpoint(index.queued_messages(), |_| true);
@@ -108,21 +109,29 @@ async fn the_fixture_has_its_claims_messages_and_receive_states() {
     }
     let embedded = open(directory.path(), &clock);
     for key in ["dead", "deleted", "received"] {
-        let found = ClaimStore::look(&embedded, key).await.unwrap().unwrap();
+        let found = ClaimStore::get_claim(&embedded, key)
+            .await
+            .unwrap()
+            .unwrap();
         let mut expected = event(key).claim;
         expected.token = found.token;
         assert_eq!(found, expected);
     }
     assert_eq!(bodies(&embedded), ["received", "sent"]);
-    let held = embedded.list(0, 1).unwrap().remove(0);
-    assert_eq!(held.message, event("received").message);
+    let stored = embedded.list(0, 1).unwrap().remove(0);
+    assert_eq!(stored.message, event("received").message);
     assert_eq!(
-        (held.sequence, held.sent_at, held.receives, held.visible_at),
+        (
+            stored.sequence,
+            stored.sent_at,
+            stored.receives,
+            stored.visible_at
+        ),
         (4, NOON + 30_000, 1, NOON + 60_000)
     );
     let dead = receive(&embedded, QueueId::Dead).await;
     assert_eq!(
-        (dead.held.message, dead.held.receives, dead.since),
+        (dead.stored.message, dead.stored.receives, dead.since),
         (event("dead").message, 2, NOON + 30_000)
     );
     assert_eq!(send(&embedded).await, SendResult::Deduplicated);

@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use hookgate_backend::queue::TenantId;
-use hookgate_backend::queue::consume::{ATTEMPT_KEPT, HandleError, ReceiptHandle};
+use hookgate_backend::queue::consume::{ATTEMPT_RETENTION, HandleError, ReceiptHandle};
 use hookgate_process::clock::millis;
 
 use super::map::SequenceMap;
@@ -17,20 +17,20 @@ use crate::storage::entry::{Location, ReceiveState};
 
 /// The sequence numbers and nonces that were returned to a receive request with an attempt id.
 struct ReceiveAttempt {
-    given: Vec<(u64, u64)>,
+    messages: Vec<(u64, u64)>,
     at: u64,
 }
 
 impl ReceiveAttempt {
     /// Returns whether the attempt can be repeated: it has not expired, and all of its messages are still in flight
     /// with the same handles.
-    fn holds(&self, received: &BTreeMap<u64, ReceiveState>, now: u64) -> bool {
+    fn is_repeatable(&self, received: &BTreeMap<u64, ReceiveState>, now: u64) -> bool {
         let is_held = |(sequence, nonce): &(u64, u64)| {
             received
                 .get(sequence)
                 .is_some_and(|state| state.hidden_until > 0 && state.nonce == *nonce)
         };
-        now < self.at.saturating_add(millis(ATTEMPT_KEPT)) && self.given.iter().all(is_held)
+        now < self.at.saturating_add(millis(ATTEMPT_RETENTION)) && self.messages.iter().all(is_held)
     }
 }
 
@@ -63,7 +63,7 @@ pub(super) struct QueueIndex {
 
 impl QueueIndex {
     /// Indexes messages that have not been received. This is several times faster than adding them one by one.
-    pub(super) fn of(entries: SequenceMap<IndexEntry>, counts_from: u64) -> Self {
+    pub(super) fn from_entries(entries: SequenceMap<IndexEntry>, counts_from: u64) -> Self {
         let mut line = Self {
             counts_from,
             ..Self::default()
@@ -242,7 +242,10 @@ impl QueueIndex {
     }
 
     /// Returns the in-flight message that `handle` refers to, or `None` if the message is no longer in the queue.
-    pub(super) fn held(&self, handle: ReceiptHandle) -> Result<Option<MessageState>, HandleError> {
+    pub(super) fn state_for_handle(
+        &self,
+        handle: ReceiptHandle,
+    ) -> Result<Option<MessageState>, HandleError> {
         match self.get(handle.sequence) {
             Some(state) if !state.is_hidden() || state.receive.nonce != handle.nonce => {
                 Err(HandleError::Expired)
@@ -252,28 +255,35 @@ impl QueueIndex {
     }
 
     /// Returns the messages that this attempt id received earlier, if the attempt can still be repeated.
-    pub(super) fn again(&self, attempt: &str, now: u64) -> Option<Vec<u64>> {
+    pub(super) fn repeat_attempt(&self, attempt: &str, now: u64) -> Option<Vec<u64>> {
         let attempt = self.attempts.get(attempt)?;
-        let given = attempt.given.iter().map(|(sequence, _)| *sequence);
-        attempt.holds(&self.received, now).then(|| given.collect())
+        let selected = attempt.messages.iter().map(|(sequence, _)| *sequence);
+        attempt
+            .is_repeatable(&self.received, now)
+            .then(|| selected.collect())
     }
 
     /// Records the messages that were returned for an attempt id, unless there were none.
-    pub(super) fn remember(&mut self, attempt: &str, given: &[(u64, MessageState)], now: u64) {
-        if given.is_empty() {
+    pub(super) fn remember(&mut self, attempt: &str, selected: &[(u64, MessageState)], now: u64) {
+        if selected.is_empty() {
             return;
         }
         // Every repeatable attempt has a message in flight, so this cleanup removes at least half of the attempts.
         if self.attempts.len() > 2 * self.deadlines.len() {
             self.attempts
-                .retain(|_, attempt| attempt.holds(&self.received, now));
+                .retain(|_, attempt| attempt.is_repeatable(&self.received, now));
         }
-        let given = given
+        let selected = selected
             .iter()
             .map(|(sequence, state)| (*sequence, state.receive.nonce))
             .collect();
-        self.attempts
-            .insert(attempt.to_owned(), ReceiveAttempt { given, at: now });
+        self.attempts.insert(
+            attempt.to_owned(),
+            ReceiveAttempt {
+                messages: selected,
+                at: now,
+            },
+        );
     }
 }
 
@@ -293,6 +303,6 @@ mod tests {
             }
         }
         assert!(line.attempts.len() < 10, "{}", line.attempts.len());
-        assert_eq!(line.again("0", 0), Some(vec![0]));
+        assert_eq!(line.repeat_attempt("0", 0), Some(vec![0]));
     }
 }

@@ -35,7 +35,7 @@ fn pick(index: &mut MessageIndex, max: usize, now: u64) -> Vec<(u64, ReceiptHand
         };
         (sequence, handle)
     };
-    picked.given.into_iter().map(handle).collect()
+    picked.messages.into_iter().map(handle).collect()
 }
 
 /// Returns whether the message was still in the queue.
@@ -48,7 +48,7 @@ fn sequences(picked: &[(u64, ReceiptHandle)]) -> Vec<u64> {
 }
 
 #[test]
-fn a_group_with_a_message_in_flight_gives_out_nothing_and_the_others_do() {
+fn a_group_with_a_message_in_flight_delivers_nothing_and_the_others_do() {
     let mut index = filled(&["a", "b", "a", "b", "a"]);
     let first = pick(&mut index, 2, NOON);
     assert_eq!(sequences(&first), [1, 3], "as many of one group as fit");
@@ -61,10 +61,10 @@ fn a_group_with_a_message_in_flight_gives_out_nothing_and_the_others_do() {
 }
 
 #[test]
-fn what_comes_back_comes_in_its_order() {
+fn redelivered_messages_keep_their_order() {
     let mut index = filled(&["a", "a", "a"]);
-    let taken = pick(&mut index, 2, NOON);
-    assert!(index.hide(taken[1].1, 0, NOON).is_ok());
+    let received = pick(&mut index, 2, NOON);
+    assert!(index.hide(received[1].1, 0, NOON).is_ok());
     assert!(pick(&mut index, 10, NOON).is_empty(), "1 is in flight");
     assert_eq!(sequences(&pick(&mut index, 10, NOON + 1_000)), [1, 2, 3]);
 }
@@ -93,14 +93,14 @@ fn a_handle_ends_with_its_visibility_and_with_the_next_receive() {
 fn nothing_is_hidden_for_more_than_twelve_hours_in_all() {
     let mut index = filled(&["a"]);
     let handle = pick(&mut index, 1, NOON)[0].1;
-    let most = millis(MOST_HIDDEN);
-    assert!(index.hide(handle, most, NOON).is_ok());
-    let refused = index.hide(handle, most, NOON + 1).map(drop);
+    let max = millis(MAX_VISIBILITY_TIMEOUT);
+    assert!(index.hide(handle, max, NOON).is_ok());
+    let refused = index.hide(handle, max, NOON + 1).map(drop);
     assert_eq!(refused, Err(HandleError::TooLong));
 }
 
 #[test]
-fn what_was_received_too_often_is_dead_and_the_next_of_its_group_follows() {
+fn a_message_received_too_often_is_dead_lettered_and_unblocks_its_group() {
     let mut index = filled(&["a", "a"]);
     for n in 0..2 {
         let now = NOON + n * 1_000;
@@ -108,17 +108,21 @@ fn what_was_received_too_often_is_dead_and_the_next_of_its_group_follows() {
     }
     let picked = index.pick(QueueId::Events, (1, None), 1_000, None, NOON + 2_000);
     let dead: Vec<u64> = picked.dead.iter().map(|(sequence, _)| *sequence).collect();
-    let given: Vec<u64> = picked.given.iter().map(|(sequence, _)| *sequence).collect();
-    assert_eq!((dead, given), (vec![1], vec![2]));
+    let selected: Vec<u64> = picked
+        .messages
+        .iter()
+        .map(|(sequence, _)| *sequence)
+        .collect();
+    assert_eq!((dead, selected), (vec![1], vec![2]));
 }
 
 #[test]
-fn an_attempt_asked_again_is_given_the_same_while_nothing_changed() {
+fn a_repeated_receive_attempt_returns_the_same_messages_if_nothing_changed() {
     let mut index = filled(&["a", "b"]);
-    let asked = |index: &mut MessageIndex, now| {
+    let receive = |index: &mut MessageIndex, now| {
         let picked = index.pick(QueueId::Events, (1, None), 1_000, Some("try"), now);
-        let given = picked.given.into_iter();
-        given
+        let selected = picked.messages.into_iter();
+        selected
             .map(|(sequence, entry)| {
                 (
                     sequence,
@@ -129,21 +133,21 @@ fn an_attempt_asked_again_is_given_the_same_while_nothing_changed() {
             })
             .collect::<Vec<_>>()
     };
-    let first = asked(&mut index, NOON);
-    let again = asked(&mut index, NOON + 500);
-    assert_eq!(again[0].1, first[0].1, "the same handle");
-    assert_eq!((again[0].2, again[0].3), (1, NOON + 1_500));
+    let first = receive(&mut index, NOON);
+    let repeated = receive(&mut index, NOON + 500);
+    assert_eq!(repeated[0].1, first[0].1, "the same handle");
+    assert_eq!((repeated[0].2, repeated[0].3), (1, NOON + 1_500));
     let handle = ReceiptHandle {
         queue: QueueId::Events,
         sequence: first[0].0,
         nonce: first[0].1,
     };
     assert_eq!(delete(&mut index, handle, NOON + 500), Ok(true));
-    assert_eq!(asked(&mut index, NOON + 500)[0].0, 2, "another receive");
+    assert_eq!(receive(&mut index, NOON + 500)[0].0, 2, "another receive");
 }
 
 #[test]
-fn retention_takes_what_nobody_holds_from_the_front() {
+fn retention_deletes_the_oldest_messages_that_are_not_in_flight() {
     let mut index = filled(&["a", "b"]);
     let kept = millis(QueuePolicy::default().retention);
     let early = index.expire(QueueId::Events, 10, NOON + 2 * kept);
@@ -172,7 +176,7 @@ fn a_queue_is_purged_once_a_minute() {
 }
 
 #[test]
-fn on_a_full_disk_a_message_is_given_out_again_instead_of_being_moved() {
+fn on_a_full_disk_a_message_is_delivered_again_instead_of_being_moved() {
     let mut index = filled(&["a", "a"]);
     index.is_disk_full = true;
     for n in 0..3 {
@@ -180,7 +184,7 @@ fn on_a_full_disk_a_message_is_given_out_again_instead_of_being_moved() {
     }
     index.is_disk_full = false;
     let picked = index.pick(QueueId::Events, (1, None), 1_000, None, NOON + 3_000);
-    assert_eq!((picked.dead[0].0, picked.given[0].0), (1, 2));
+    assert_eq!((picked.dead[0].0, picked.messages[0].0), (1, 2));
 }
 
 #[test]
@@ -192,8 +196,12 @@ fn a_consumers_capacity_is_shared_equally_between_the_groups() {
     ] {
         let mut index = filled(&["a", "b", "a", "b", "a", "b"]);
         let picked = index.pick(QueueId::Events, (10, Some(capacity)), 1_000, None, NOON);
-        let given: Vec<_> = picked.given.iter().map(|(sequence, _)| *sequence).collect();
-        assert_eq!(given, expected, "{capacity}");
+        let selected: Vec<_> = picked
+            .messages
+            .iter()
+            .map(|(sequence, _)| *sequence)
+            .collect();
+        assert_eq!(selected, expected, "{capacity}");
         assert!(
             pick(&mut index, 10, NOON).is_empty(),
             "both groups have a message in flight"

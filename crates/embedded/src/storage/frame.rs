@@ -92,7 +92,7 @@ pub struct FrameReader {
     /// The offset of the next frame, with which `buffer[at..]` begins.
     offset: u64,
     buffer: Vec<u8>,
-    at: usize,
+    position: usize,
 }
 
 impl FrameReader {
@@ -103,7 +103,7 @@ impl FrameReader {
             seed,
             offset,
             buffer: Vec::new(),
-            at: 0,
+            position: 0,
         })
     }
 
@@ -115,13 +115,13 @@ impl FrameReader {
     /// Returns the next payload, or `None` if the file ends or no valid frame follows.
     pub fn try_read(&mut self) -> io::Result<Option<&[u8]>> {
         self.fill(HEADER)?;
-        let Some(length) = frame_length(&self.buffer[self.at..]) else {
+        let Some(length) = frame_length(&self.buffer[self.position..]) else {
             return Ok(None);
         };
         self.fill(length)?;
-        let payload = self.seed.parse(&self.buffer[self.at..], self.offset);
+        let payload = self.seed.parse(&self.buffer[self.position..], self.offset);
         if payload.is_some() {
-            self.at += length;
+            self.position += length;
             self.offset += length as u64;
         }
         Ok(payload)
@@ -136,7 +136,7 @@ impl FrameReader {
     /// Returns the bytes from the next frame's offset to the end of the file.
     pub fn rest(&mut self) -> io::Result<&[u8]> {
         self.fill(self.remaining())?;
-        Ok(&self.buffer[self.at..])
+        Ok(&self.buffer[self.position..])
     }
 
     fn remaining(&self) -> usize {
@@ -145,10 +145,10 @@ impl FrameReader {
 
     /// Makes `wanted` bytes available in the buffer, if the file has that many left.
     fn fill(&mut self, wanted: usize) -> io::Result<()> {
-        if self.buffer.len() - self.at < wanted && wanted <= self.remaining() {
+        if self.buffer.len() - self.position < wanted && wanted <= self.remaining() {
             self.buffer
                 .resize(wanted.max(READ_SIZE).min(self.remaining()), 0);
-            self.at = 0;
+            self.position = 0;
             self.file.read_exact_at(&mut self.buffer, self.offset)?;
         }
         Ok(())

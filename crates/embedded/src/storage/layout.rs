@@ -124,7 +124,7 @@ pub struct DiskSpace {
 
 impl DiskSpace {
     /// Returns the space as `df` reports it. A file system that reports no size is treated as unlimited.
-    pub fn of(path: &Path) -> Self {
+    pub fn for_path(path: &Path) -> Self {
         let disk = rustix::fs::statvfs(path)
             .ok()
             .filter(|disk| disk.f_blocks > 0);

@@ -26,7 +26,7 @@ const SEGMENT_SIZE: u64 = 8 << 20;
 static ZEROS: [u8; 256 << 10] = [0; _];
 
 /// The capacity that the buffer keeps between commits.
-const BUFFER_KEPT: usize = 1 << 20;
+const MAX_RETAINED_BUFFER: usize = 1 << 20;
 
 /// The writing end of the database, with the entries of the next commit.
 pub struct Log {
@@ -70,7 +70,7 @@ impl Log {
         let log = Self {
             counters: end.counters,
             sealed,
-            segment_size: SEGMENT_SIZE.min(DiskSpace::of(&layout.directory).total / 32),
+            segment_size: SEGMENT_SIZE.min(DiskSpace::for_path(&layout.directory).total / 32),
             preallocates: true,
             end,
             file,
@@ -206,7 +206,7 @@ impl Log {
         self.end.offset += self.buffer.len() as u64;
         self.end.counters = self.counters;
         self.buffer.clear();
-        self.buffer.shrink_to(BUFFER_KEPT);
+        self.buffer.shrink_to(MAX_RETAINED_BUFFER);
         self.database.set_end(self.end);
         self.database
             .records

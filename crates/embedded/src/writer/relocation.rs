@@ -18,7 +18,7 @@ pub(super) struct Relocation {
 }
 
 impl Relocation {
-    pub(super) fn of(segment: u32, log: &Log) -> Result<Self, FileError> {
+    pub(super) fn for_segment(segment: u32, log: &Log) -> Result<Self, FileError> {
         let layout = &log.database.layout;
         let name = DataFile::Segment(segment);
         Ok(Self {

@@ -200,7 +200,7 @@ impl Maintenance {
             && let Some(segment) = self.sparse.pop()
             && queues.index().bytes_in(segment) > 0
         {
-            self.relocation = Some(Relocation::of(segment, log)?);
+            self.relocation = Some(Relocation::for_segment(segment, log)?);
         }
         if let Some(relocation) = &mut self.relocation
             && !relocation.step(log, queues)?
@@ -264,18 +264,18 @@ impl Maintenance {
         {
             return Ok(());
         }
-        let room = if is_full && log.database.has_snapshot() {
+        let available = if is_full && log.database.has_snapshot() {
             0
         } else {
-            DiskSpace::of(&log.database.layout.directory).free / 2
+            DiskSpace::for_path(&log.database.layout.directory).free / 2
         };
         let limit = self
             .merge_limit
             .as_ref()
             .filter(|(_, until)| until.is_running());
         let files = log.database.records.files();
-        let room = limit.map_or(room, |(size, _)| room.min(*size));
-        if let Some(range) = merge::choose(&files, now, room) {
+        let available = limit.map_or(available, |(size, _)| available.min(*size));
+        if let Some(range) = merge::choose(&files, now, available) {
             self.merge_size = files[range.clone()].iter().map(|file| file.size()).sum();
             let stop = Arc::clone(&self.stop);
             self.merge.start("store-merge", log, move |database| {
@@ -313,7 +313,7 @@ fn sparse_segments(
     {
         log.seal()?;
     }
-    let room = DiskSpace::of(&log.database.layout.directory)
+    let available = DiskSpace::for_path(&log.database.layout.directory)
         .free
         .saturating_sub(log.segment_size / 4);
     let index = queues.index();
@@ -323,7 +323,7 @@ fn sparse_segments(
         .iter()
         .map(|(segment, size)| (*segment, index.bytes_in(*segment), *size));
     let mut sparse: Vec<_> = segments
-        .filter(|(_, used, size)| (1..=room).contains(used) && is_worth(*used, *size))
+        .filter(|(_, used, size)| (1..=available).contains(used) && is_worth(*used, *size))
         .collect();
     sparse.sort_unstable_by_key(|(_, used, _)| Reverse(*used));
     Ok(sparse.into_iter().map(|(segment, ..)| segment).collect())

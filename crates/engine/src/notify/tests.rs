@@ -20,7 +20,7 @@ async fn a_paused_destination_does_not_recover() {
     let key = ReservedKey::DestinationIncident("app").encode();
     let failure = Notification {
         owner: SYSTEM.into(),
-        at: wall_ms() - 2 * SETTLING,
+        at: wall_ms() - 2 * MIN_RECOVERY_DELAY_MS,
         ..Notification::default()
     };
     let mut incident = Incident::read(store, &key).await.unwrap();

@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use hookgate_delivery::broker::BATCH;
+use hookgate_delivery::broker::BATCH_SIZE;
 use hookgate_delivery::event::Event;
 use tokio::sync::Notify;
 
@@ -10,7 +10,7 @@ use crate::limits::Limits;
 use crate::telemetry::Telemetry;
 
 /// The maximum size of an SQS message. A requested message is assumed to be this large until it arrives.
-const LARGEST: usize = 1 << 20;
+const MAX_MESSAGE_BYTES: usize = 1 << 20;
 
 #[derive(Default, Clone, Copy)]
 struct BudgetUsage {
@@ -21,7 +21,7 @@ struct BudgetUsage {
 /// Tracks the number and size of in-flight events against the configured limits.
 pub(super) struct InFlightBudget {
     limits: Limits,
-    taken: Mutex<BudgetUsage>,
+    usage: Mutex<BudgetUsage>,
     freed: Notify,
     telemetry: Arc<Telemetry>,
 }
@@ -29,61 +29,61 @@ pub(super) struct InFlightBudget {
 /// An event that counts against the in-flight budget until it is dropped.
 pub(super) struct InFlightEvent {
     pub event: Event,
-    room: Arc<InFlightBudget>,
+    budget: Arc<InFlightBudget>,
 }
 
 impl InFlightBudget {
     pub fn new(limits: &Limits, telemetry: Arc<Telemetry>) -> Arc<Self> {
         Arc::new(Self {
             limits: limits.clone(),
-            taken: Mutex::default(),
+            usage: Mutex::default(),
             freed: Notify::new(),
             telemetry,
         })
     }
 
-    fn taken(&self) -> MutexGuard<'_, BudgetUsage> {
-        self.taken.lock().unwrap_or_else(PoisonError::into_inner)
+    fn usage(&self) -> MutexGuard<'_, BudgetUsage> {
+        self.usage.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Waits for free capacity and returns how many messages to request. `asked` is the number of messages that pending
+    /// Waits for free capacity and returns how many messages to request. `requested` is the number of messages that pending
     /// pulls have already requested. An additional concurrent pull is started only for a full batch.
-    pub async fn for_pull(&self, asked: usize) -> usize {
-        let least = if asked == 0 { 1 } else { BATCH };
+    pub async fn for_pull(&self, requested: usize) -> usize {
+        let min = if requested == 0 { 1 } else { BATCH_SIZE };
         loop {
-            let taken = *self.taken();
-            let by_count = self.limits.max_in_flight.saturating_sub(taken.events);
+            let usage = *self.usage();
+            let by_count = self.limits.max_in_flight.saturating_sub(usage.events);
             let by_bytes = self
                 .limits
                 .max_bytes
-                .saturating_sub(taken.bytes)
-                .div_ceil(LARGEST);
-            let room = by_count.min(by_bytes).saturating_sub(asked);
-            if room >= least {
-                return room.min(BATCH);
+                .saturating_sub(usage.bytes)
+                .div_ceil(MAX_MESSAGE_BYTES);
+            let capacity = by_count.min(by_bytes).saturating_sub(requested);
+            if capacity >= min {
+                return capacity.min(BATCH_SIZE);
             }
             self.freed.notified().await;
         }
     }
 
     pub fn hold(self: &Arc<Self>, event: Event) -> InFlightEvent {
-        let mut taken = self.taken();
-        taken.events += 1;
-        taken.bytes += event.size();
+        let mut usage = self.usage();
+        usage.events += 1;
+        usage.bytes += event.size();
         self.telemetry.add_in_flight(1, event.size());
         InFlightEvent {
             event,
-            room: Arc::clone(self),
+            budget: Arc::clone(self),
         }
     }
 }
 
 impl Drop for InFlightEvent {
     fn drop(&mut self) {
-        let mut taken = self.room.taken();
-        taken.events -= 1;
-        taken.bytes -= self.event.size();
-        self.room.telemetry.add_in_flight(-1, self.event.size());
-        self.room.freed.notify_one();
+        let mut usage = self.budget.usage();
+        usage.events -= 1;
+        usage.bytes -= self.event.size();
+        self.budget.telemetry.add_in_flight(-1, self.event.size());
+        self.budget.freed.notify_one();
     }
 }

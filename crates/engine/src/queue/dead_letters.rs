@@ -7,7 +7,7 @@
 
 use std::collections::HashMap;
 
-use hookgate_delivery::broker::{Broker, Pulled, REST};
+use hookgate_delivery::broker::{Broker, Pulled, RETRY_DELAY};
 use hookgate_delivery::destination::Deliver;
 use hookgate_delivery::event::Event;
 use hookgate_delivery::parking::backlog::key::AddReason;
@@ -34,10 +34,10 @@ use crate::work::without_backlog::owed_record::lost_routes;
 const LOG_TARGET: &str = "hookgate_consumer::engine::dead";
 
 /// The receive count below which an event is always attempted, so that a few consecutive restarts do not park it.
-const OFTEN: u32 = 5;
+const MIN_RECEIVES_TO_PARK: u32 = 5;
 
 /// The maximum number of keys for which the position of the latest dead letter is cached.
-const REMEMBERED: usize = 1_000;
+const MAX_CACHED_POSITIONS: usize = 1_000;
 
 fn never_acknowledged(event: &Event, then: &str) -> FailureRecord {
     let attempts = event.receives;
@@ -51,7 +51,9 @@ fn never_acknowledged(event: &Event, then: &str) -> FailureRecord {
 impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
     /// Returns a failure record if this is the message's last receive before it would move to the dead-letter queue.
     pub(super) async fn last_receive(&self, event: &Event) -> Option<FailureRecord> {
-        if event.receives < OFTEN || (self.dead.is_none() && !self.work.is_backlog_enabled()) {
+        if event.receives < MIN_RECEIVES_TO_PARK
+            || (self.dead.is_none() && !self.work.is_backlog_enabled())
+        {
             return None;
         }
         let is_last = u64::from(event.receives) >= self.broker.max_receives().await?;
@@ -66,7 +68,7 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
             return;
         };
         // The position of each key's latest dead letter. The search for the next dead letter's position starts there.
-        let mut places = HashMap::new();
+        let mut positions = HashMap::new();
         let telemetry = &self.work.telemetry;
         self.work
             .stop
@@ -75,22 +77,22 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
         while let Some(pulled) = self.work.stop.run_until_cancelled(dead.pull(1)).await {
             if let Err(error) = &pulled {
                 if let Some(line) = telemetry.queue_outage.failed("dead letters") {
-                    tracing::warn!(target: LOG_TARGET, %error, left_out = line.left_out, "no dead letters could be pulled");
+                    tracing::warn!(target: LOG_TARGET, %error, left_out = line.suppressed, "no dead letters could be pulled");
                 }
-                sleep(REST).await;
+                sleep(RETRY_DELAY).await;
             }
             let pulled = pulled.unwrap_or_default();
-            if pulled.is_empty() || places.len() >= REMEMBERED {
-                places.clear();
+            if pulled.is_empty() || positions.len() >= MAX_CACHED_POSITIONS {
+                positions.clear();
             }
             for Pulled { mut event, receipt } in pulled {
-                let after = places.remove(event.group());
+                let after = positions.remove(event.group());
                 telemetry.history.event(&event);
                 let outcome = match Box::pin(self.park_letter(&mut event, after)).await {
                     Ok(outcome) => outcome,
                     Err(error) => {
                         if let Some(line) = telemetry.parking_line("dead letter") {
-                            tracing::warn!(target: LOG_TARGET, %error, left_out = line.left_out, "a dead letter is not parked yet");
+                            tracing::warn!(target: LOG_TARGET, %error, left_out = line.suppressed, "a dead letter is not parked yet");
                         }
                         continue;
                     }
@@ -99,13 +101,13 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
                 if let Err(error) = dead.delete(&receipt).await {
                     if let Some(line) = telemetry.queue_outage.failed("delete") {
                         tracing::warn!(
-                            target: LOG_TARGET, %error, id = event.id(), left_out = line.left_out,
+                            target: LOG_TARGET, %error, id = event.id(), left_out = line.suppressed,
                             "a message could not be deleted yet"
                         );
                     }
                 } else {
                     record_acknowledgement(&self.work, &event, outcome, true).await;
-                    places.insert(event.message.group_id, event.sequence);
+                    positions.insert(event.message.group_id, event.sequence);
                 }
             }
         }
@@ -119,7 +121,7 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
     ) -> Result<WorkOutcome, KeepError> {
         let parking = &*self.work.parking;
         let for_all = ParkedView::for_all(&*self.work.parking);
-        let done = parking.done(event.known_by()).await?;
+        let done = parking.done(event.idempotency_key()).await?;
         let is_parked = for_all.key(event.group()).await?.is_some();
         let mode = self.work.routing.tenant_mode(event, None).await;
         if mode == Some(TenantMode::Discard) || has_been_held(event, &done) {
@@ -146,12 +148,12 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
             return Ok(WorkOutcome::Done { at, is_noted: true });
         }
         event.sequence = match self.work.routing.guarded_position(event) {
-            Some(place) => place,
-            None => place(&for_all, event, after).await?,
+            Some(position) => position,
+            None => find_position(&for_all, event, after).await?,
         };
         if !is_finished(&done) {
-            let kept = self.work.large.keep(event).await?;
-            park(parking, &self.work.telemetry, &kept, failed, done).await?;
+            let kept_event = self.work.large.keep(event).await?;
+            park(parking, &self.work.telemetry, &kept_event, failed, done).await?;
         }
         Ok(WorkOutcome::Parked)
     }
@@ -195,7 +197,7 @@ async fn park_at_destinations<D: Deliver, P: Parking>(
         );
         if !new.is_guarded {
             let entries = ParkedView::new(&*work.parking, ParkedScope::Destination(name));
-            new.position = place(&entries, event, after.clone()).await?;
+            new.position = find_position(&entries, event, after.clone()).await?;
             new.entry.event.sequence.clone_from(&new.position);
         }
         let mut key = backlog.runtime.backlog.open(event.group(), name).await?;
@@ -217,14 +219,14 @@ async fn park_at_destinations<D: Deliver, P: Parking>(
 /// A dead letter's sequence number comes from the dead-letter queue, so it is comparable only with those of other dead
 /// letters. The position is therefore `A.B`, where `A` is the sequence number of the last parked event that the gateway
 /// received earlier, and `B` is the dead letter's sequence number.
-async fn place(
+async fn find_position(
     parked: &ParkedView<'_, impl Parking>,
     letter: &Event,
     after: Option<String>,
 ) -> Result<String, ParkingError> {
     let mut before = after.clone();
     let received_at = letter.received_at();
-    let is_itself = |event: &Event| event.known_by() == letter.known_by();
+    let is_itself = |event: &Event| event.idempotency_key() == letter.idempotency_key();
     let found = parked.find(letter.group(), after, |event| {
         let is_later = (event.received_at(), &event.sequence) > (received_at, &letter.sequence);
         if !is_later {
@@ -235,6 +237,8 @@ async fn place(
     if let Some(parked) = found.await?.filter(|parked| is_itself(&parked.event)) {
         return Ok(parked.event.sequence);
     }
-    let anchor = before.as_deref().and_then(|place| place.split('.').next());
+    let anchor = before
+        .as_deref()
+        .and_then(|position| position.split('.').next());
     Ok(format!("{}.{}", anchor.unwrap_or("0"), letter.sequence))
 }

@@ -8,7 +8,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use futures_util::future::try_join_all;
-use hookgate_delivery::broker::{Broker, BrokerError, MOST_HIDDEN, REST, Receipt};
+use hookgate_delivery::broker::{
+    Broker, BrokerError, MAX_VISIBILITY_TIMEOUT, RETRY_DELAY, Receipt,
+};
 use hookgate_delivery::event::Event;
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 use tokio_util::sync::CancellationToken;
@@ -19,11 +21,11 @@ use crate::work::WorkLease;
 /// The released log target.
 const LOG_TARGET: &str = "hookgate_consumer::engine::lease";
 
-/// A safety margin before [`MOST_HIDDEN`] is reached, because the queue measures that limit with its own clock.
+/// A safety margin before [`MAX_VISIBILITY_TIMEOUT`] is reached, because the queue measures that limit with its own clock.
 const MARGIN: Duration = Duration::from_secs(10);
 
 /// The timeout after which a heartbeat without a response is sent again.
-const SILENCE: Duration = Duration::from_secs(10);
+const HEARTBEAT_TIMEOUT: Duration = Duration::from_secs(10);
 
 struct LeaseState {
     /// The time at which the visibility timeout expires.
@@ -41,7 +43,7 @@ pub(super) struct Lease<B> {
     visibility: Duration,
     state: Mutex<LeaseState>,
     /// Cancelled when the lease is lost or the worker stops.
-    over: CancellationToken,
+    cancellation: CancellationToken,
     telemetry: Arc<Telemetry>,
 }
 
@@ -64,7 +66,7 @@ impl<B: Broker> Lease<B> {
             receipts,
             visibility,
             state: Mutex::new(state),
-            over: stop.child_token(),
+            cancellation: stop.child_token(),
             telemetry,
         })
     }
@@ -79,7 +81,7 @@ impl<B: Broker> Lease<B> {
 
     fn lose(&self) {
         self.state().until = Instant::now();
-        self.over.cancel();
+        self.cancellation.cancel();
     }
 
     /// Renews the lease if the pull took more than half of the visibility timeout, retrying for up to one visibility
@@ -108,7 +110,7 @@ impl<B: Broker> Lease<B> {
     /// Renews the visibility timeout each time a third of it has passed, until the lease is lost.
     pub async fn keep(self: Arc<Self>) {
         let mut until = self.state().until;
-        let last = until - self.visibility + MOST_HIDDEN - MARGIN;
+        let last = until - self.visibility + MAX_VISIBILITY_TIMEOUT - MARGIN;
         while until < last {
             sleep_until(until - self.visibility * 2 / 3).await;
             if !self.is_held() {
@@ -132,36 +134,36 @@ impl<B: Broker> Lease<B> {
     /// returning a transient error.
     async fn heartbeat(&self, hidden: Duration, deadline: Instant) -> Result<Instant, BrokerError> {
         let now = Instant::now();
-        let answer = timeout_at(deadline.min(now + SILENCE), self.extend(hidden)).await;
-        let answer = answer.unwrap_or_else(|_| Err(BrokerError::Unavailable("no response".into())));
-        if let Err(BrokerError::Unavailable(error)) = &answer {
+        let result = timeout_at(deadline.min(now + HEARTBEAT_TIMEOUT), self.extend(hidden)).await;
+        let result = result.unwrap_or_else(|_| Err(BrokerError::Unavailable("no response".into())));
+        if let Err(BrokerError::Unavailable(error)) = &result {
             if let Some(line) = self.telemetry.queue_outage.failed("heartbeat") {
                 tracing::warn!(
                     target: LOG_TARGET,
                     error,
-                    left_out = line.left_out,
+                    left_out = line.suppressed,
                     "a message's visibility timeout could not be extended yet"
                 );
             }
-            sleep_until(deadline.min(now + self.rest())).await;
+            sleep_until(deadline.min(now + self.retry_delay())).await;
         }
-        answer.map(|()| now + hidden)
+        result.map(|()| now + hidden)
     }
 
-    fn rest(&self) -> Duration {
-        REST.min(self.visibility / 10)
+    fn retry_delay(&self) -> Duration {
+        RETRY_DELAY.min(self.visibility / 10)
     }
 
     async fn extend(&self, hidden: Duration) -> Result<(), BrokerError> {
         let deleted = self.state().deleted;
-        let each = (deleted..self.receipts.len()).map(|n| async move {
+        let extensions = (deleted..self.receipts.len()).map(|n| async move {
             match self.broker.hide(&self.receipts[n], hidden).await {
                 // The message was deleted while the heartbeat was in flight.
                 Err(BrokerError::Lost(_)) if n < self.state().finished => Ok(()),
                 extended => extended,
             }
         });
-        try_join_all(each).await.map(drop)
+        try_join_all(extensions).await.map(drop)
     }
 
     /// Deletes the first remaining message, which belongs to `event`. Returns `false` if the lease is lost first.
@@ -179,11 +181,11 @@ impl<B: Broker> Lease<B> {
                     if let Some(line) = self.telemetry.queue_outage.failed("delete") {
                         tracing::warn!(
                             target: LOG_TARGET,
-                            %error, id = event.id(), left_out = line.left_out,
+                            %error, id = event.id(), left_out = line.suppressed,
                             "a message could not be deleted yet"
                         );
                     }
-                    sleep(self.rest()).await;
+                    sleep(self.retry_delay()).await;
                 }
             }
         }
@@ -191,7 +193,7 @@ impl<B: Broker> Lease<B> {
     }
 
     /// Releases the remaining messages to the queue, in order, by making them visible immediately.
-    pub async fn give_back(&self) {
+    pub async fn release(&self) {
         if !self.is_held() {
             return;
         }
@@ -208,11 +210,11 @@ impl<B: Broker> Lease<B> {
 
 impl<B: Broker> WorkLease for Lease<B> {
     fn over(&self) -> &CancellationToken {
-        &self.over
+        &self.cancellation
     }
 
     async fn lasts(&self) -> bool {
-        self.is_held() && !self.over.is_cancelled()
+        self.is_held() && !self.cancellation.is_cancelled()
     }
 
     async fn retention(&self) -> Option<Duration> {

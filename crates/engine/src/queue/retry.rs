@@ -7,7 +7,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use hookgate_delivery::broker::{Broker, REST};
+use hookgate_delivery::broker::{Broker, RETRY_DELAY};
 use hookgate_delivery::clock::wall_ms;
 use hookgate_delivery::destination::Deliver;
 use hookgate_delivery::parking::backlog::parked::ParkedScope;
@@ -33,20 +33,20 @@ use crate::work::{WorkError, WorkLease};
 const LOG_TARGET: &str = "hookgate_consumer::engine::retry";
 
 /// The interval for polling the parked keys of a store that has no backlog.
-const LOOK: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// How long after reading an event it may be attempted without checking the parking store again.
-const FRESH: Duration = Duration::from_millis(100);
+const RECHECK_AFTER: Duration = Duration::from_millis(100);
 
 impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
     /// Retries parked keys until the worker stops.
     pub(super) async fn retries(self: &Arc<Self>) {
         // Each key that is being retried holds one event in memory.
-        let at_once = self
+        let concurrency = self
             .limits
             .max_in_flight
             .min(self.limits.max_bytes / MAX_MESSAGE);
-        let (found, mut asked) = mpsc::channel(KEYS_PAGE);
+        let (found, mut receiver) = mpsc::channel(KEYS_PAGE);
         let mut queues = RetryQueues::default();
         let mut running = HashMap::new();
         let mut tasks = JoinSet::new();
@@ -62,9 +62,9 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
                         }
                     }
                     Some(id) = self.next_own_retry() => queues.push(id),
-                    Some(id) = asked.recv() => queues.push(id),
+                    Some(id) = receiver.recv() => queues.push(id),
                 }
-                while let Some(id) = queues.pop(at_once) {
+                while let Some(id) = queues.pop(concurrency) {
                     let engine = Arc::clone(self);
                     let shared = Arc::clone(&shared);
                     let key = id.clone();
@@ -84,22 +84,25 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
                 }
             }
         };
-        let look = async {
+        let scan = async {
             let backlog = self.work.backlog.as_ref();
             let mut causes = ParkingCauses::default();
             loop {
-                if let Err(error) = self.look(&found, &mut causes).await {
+                if let Err(error) = self.scan_parked_keys(&found, &mut causes).await {
                     if let Some(line) = self.work.telemetry.parking_line("keys") {
-                        tracing::error!(target: LOG_TARGET, %error, left_out = line.left_out, "parked keys cannot be read");
+                        tracing::error!(target: LOG_TARGET, %error, left_out = line.suppressed, "parked keys cannot be read");
                     }
-                    sleep(REST).await;
+                    sleep(RETRY_DELAY).await;
                 }
-                sleep(backlog.map_or(LOOK, |runtime| runtime.backlog.store.poll_interval())).await;
+                sleep(backlog.map_or(POLL_INTERVAL, |runtime| {
+                    runtime.backlog.store.poll_interval()
+                }))
+                .await;
             }
         };
         let both = async {
             self.settings_loaded().await;
-            tokio::join!(start, look)
+            tokio::join!(start, scan)
         };
         self.work.stop.run_until_cancelled(both).await;
         while tasks.join_next().await.is_some() {}
@@ -126,7 +129,7 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
 
     /// Scans all parked keys, sends those that can continue to `found`, and updates the parking metrics. The destination
     /// is empty for a key that is parked for all destinations.
-    async fn look(
+    async fn scan_parked_keys(
         &self,
         found: &mpsc::Sender<BacklogId>,
         causes: &mut ParkingCauses,
@@ -158,9 +161,9 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
 
     /// Retries a key's events in order, for as long as this worker holds the lease on the key.
     async fn retry(self: Arc<Self>, group: String, shared: Arc<RateSchedule>) {
-        let own = RateSchedule::default();
+        let key_schedule = RateSchedule::default();
         while !self.work.stop.is_cancelled() {
-            match Box::pin(self.retry_first(&group, &own, &shared)).await {
+            match Box::pin(self.retry_first(&group, &key_schedule, &shared)).await {
                 Ok(true) => {}
                 Ok(false) => return,
                 Err(error @ WorkError::Stopping) => {
@@ -168,7 +171,7 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
                 }
                 Err(WorkError::Parking(error)) => {
                     if let Some(line) = self.work.telemetry.parking_line("retry") {
-                        tracing::warn!(target: LOG_TARGET, %error, key = group, left_out = line.left_out, "the retry of a key stopped");
+                        tracing::warn!(target: LOG_TARGET, %error, key = group, left_out = line.suppressed, "the retry of a key stopped");
                     }
                     return;
                 }
@@ -180,7 +183,7 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
     async fn retry_first(
         &self,
         group: &str,
-        own: &RateSchedule,
+        key_schedule: &RateSchedule,
         shared: &RateSchedule,
     ) -> Result<bool, WorkError> {
         let parking = &*self.work.parking;
@@ -191,41 +194,45 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
         let Some(first) = ParkedView::for_all(parking).first(group).await? else {
             return Ok(false);
         };
-        let taken = Arc::new(RetryLease {
+        let lease = Arc::new(RetryLease {
             parking: Arc::clone(&self.work.parking),
             telemetry: Arc::clone(&self.work.telemetry),
             group: group.to_owned(),
             sequence: first.event.sequence.clone(),
             since,
-            over: self.work.stop.child_token(),
+            cancellation: self.work.stop.child_token(),
         });
         let rate = RetryRate {
             per_second: key.rate,
             is_shared: key.shares_rate,
         };
-        let again = async {
-            let line = if key.shares_rate { shared } else { own };
+        let attempt = async {
+            let line = if key.shares_rate {
+                shared
+            } else {
+                key_schedule
+            };
             // A backlog applies the rate itself.
             let paced = if self.work.is_backlog_enabled() {
                 0
             } else {
                 key.rate
             };
-            taken
-                .over
+            lease
+                .cancellation
                 .run_until_cancelled(line.turn(paced))
                 .await
                 .ok_or(WorkError::Stopping)?;
             let retry = ParkedRetry {
                 work: &self.work,
-                lease: &taken,
+                lease: &lease,
             };
             retry.run(first, rate).await
         };
         tokio::select! {
             biased;
-            goes_on = again => goes_on,
-            never = taken.keep() => never,
+            goes_on = attempt => goes_on,
+            never = lease.keep() => never,
         }
     }
 }
@@ -238,7 +245,7 @@ struct RetryLease<P> {
     group: String,
     sequence: String,
     since: Instant,
-    over: CancellationToken,
+    cancellation: CancellationToken,
 }
 
 impl<P: Parking> RetryLease<P> {
@@ -250,12 +257,12 @@ impl<P: Parking> RetryLease<P> {
         };
         match &first {
             Ok(Some(first)) if first.event.sequence == self.sequence => {}
-            Ok(_) => self.over.cancel(),
+            Ok(_) => self.cancellation.cancel(),
             Err(error) => {
                 if let Some(line) = self.telemetry.parking_line("lease") {
                     tracing::warn!(
                         target: LOG_TARGET,
-                        %error, key = self.group, left_out = line.left_out,
+                        %error, key = self.group, left_out = line.suppressed,
                         "the retry lease on a key could not be renewed yet"
                     );
                 }
@@ -275,10 +282,11 @@ impl<P: Parking> RetryLease<P> {
 
 impl<P: Parking> WorkLease for RetryLease<P> {
     fn over(&self) -> &CancellationToken {
-        &self.over
+        &self.cancellation
     }
 
     async fn lasts(&self) -> bool {
-        (self.since.elapsed() < FRESH || self.renew().await) && !self.over.is_cancelled()
+        (self.since.elapsed() < RECHECK_AFTER || self.renew().await)
+            && !self.cancellation.is_cancelled()
     }
 }

@@ -17,7 +17,7 @@ use hookgate_delivery::event::Event;
 use hookgate_delivery::outcome::Failure;
 use hookgate_delivery::parking::ParkedTotals;
 use hookgate_delivery::parking::command::CommandKind;
-use hookgate_delivery::testing::{amount, asked, sample};
+use hookgate_delivery::testing::{amount, run_command, sample};
 use hookgate_delivery::{breaker, parking};
 use hookgate_message::Received;
 use hookgate_parking::file::FileParking;
@@ -47,8 +47,8 @@ struct QueueState {
     /// The latency of `hide` calls.
     latency: Duration,
     /// The errors to return from the next `hide` or `delete` calls, keyed by receipt handle.
-    refusals: BTreeMap<&'static str, Vec<BrokerError>>,
-    most_in_flight: usize,
+    injected_errors: BTreeMap<&'static str, Vec<BrokerError>>,
+    max_in_flight: usize,
     retention: Option<Duration>,
 }
 
@@ -60,8 +60,8 @@ impl QueueState {
         if self.is_down {
             return Err(BrokerError::Unavailable("down".into()));
         }
-        let refusal = self.refusals.get_mut(receipt).and_then(Vec::pop);
-        refusal.map_or(Ok(()), Err)
+        let error = self.injected_errors.get_mut(receipt).and_then(Vec::pop);
+        error.map_or(Ok(()), Err)
     }
 }
 
@@ -110,7 +110,7 @@ impl Broker for FakeBroker {
                     state.in_flight.insert(receipt.clone(), event.clone());
                     pulled.push(Pulled { event, receipt });
                 }
-                state.most_in_flight = state.most_in_flight.max(state.in_flight.len());
+                state.max_in_flight = state.max_in_flight.max(state.in_flight.len());
             }
             if !pulled.is_empty() {
                 return Ok(pulled);
@@ -154,7 +154,7 @@ impl Broker for FakeBroker {
 #[derive(Clone, Default)]
 struct Effects {
     seen: Arc<Mutex<Vec<String>>>,
-    at_work: Arc<Mutex<(usize, usize)>>,
+    in_flight: Arc<Mutex<(usize, usize)>>,
     /// For each event id, the failure to return and how many more times to return it.
     failures: Arc<Mutex<BTreeMap<String, (Failure, u32)>>>,
     slow: Duration,
@@ -188,17 +188,17 @@ impl Deliver for Effects {
 
     async fn deliver(&self, event: &Received<'_>) -> Result<(), Failure> {
         {
-            let mut at_work = self.at_work.lock().unwrap();
-            at_work.0 += 1;
-            at_work.1 = at_work.1.max(at_work.0);
+            let mut in_flight = self.in_flight.lock().unwrap();
+            in_flight.0 += 1;
+            in_flight.1 = in_flight.1.max(in_flight.0);
         }
         assert!(event.id != "panic", "a bug");
         sleep(self.slow).await;
-        self.at_work.lock().unwrap().0 -= 1;
-        if let Some((failure, left)) = self.failures.lock().unwrap().get_mut(event.id)
-            && *left > 0
+        self.in_flight.lock().unwrap().0 -= 1;
+        if let Some((failure, remaining)) = self.failures.lock().unwrap().get_mut(event.id)
+            && *remaining > 0
         {
-            *left -= 1;
+            *remaining -= 1;
             return Err(failure.clone());
         }
         self.seen.lock().unwrap().push(event.id.to_owned());
@@ -273,19 +273,19 @@ impl TestEngine {
         )
     }
 
-    /// Runs the engine until `holds` returns true, then stops the engine.
-    async fn until(&self, holds: impl AsyncFn() -> bool) {
+    /// Runs the engine until `condition` returns true, then stops the engine.
+    async fn run_until(&self, condition: impl AsyncFn() -> bool) {
         let engine = self.engine();
         let running = tokio::spawn(async move { engine.run().await });
         let deadline = timeout(Duration::from_secs(20), async {
-            while !holds().await {
+            while !condition().await {
                 sleep(Duration::from_millis(5)).await;
             }
         });
-        let came = deadline.await.is_ok();
+        let is_met = deadline.await.is_ok();
         self.stop.cancel();
         running.await.unwrap();
-        assert!(came, "seen: {:?}", self.effects.seen());
+        assert!(is_met, "seen: {:?}", self.effects.seen());
     }
 
     async fn amount(&self) -> ParkedTotals {
@@ -293,7 +293,7 @@ impl TestEngine {
     }
 
     /// Returns the ids of the delivered events of one key.
-    fn of(&self, key: &str) -> Vec<String> {
+    fn delivered_for(&self, key: &str) -> Vec<String> {
         let seen = self.effects.seen().into_iter();
         seen.filter(|id| id.starts_with(key)).collect()
     }
@@ -318,7 +318,7 @@ fn numbered(key: &str, count: usize) -> Vec<String> {
 }
 
 #[tokio::test]
-async fn keys_go_side_by_side_and_each_in_order() {
+async fn keys_are_processed_concurrently_and_each_in_order() {
     let rig = TestEngine::new();
     for n in 0..5 {
         for (k, key) in ["a", "b", "c"].into_iter().enumerate() {
@@ -326,19 +326,19 @@ async fn keys_go_side_by_side_and_each_in_order() {
                 .send(sample(key, &format!("{key}{n}"), 3 * n + k as u64));
         }
     }
-    rig.until(async || rig.queue.is_empty()).await;
+    rig.run_until(async || rig.queue.is_empty()).await;
     for key in ["a", "b", "c"] {
-        assert_eq!(rig.of(key), numbered(key, 5));
+        assert_eq!(rig.delivered_for(key), numbered(key, 5));
     }
     assert_eq!(
-        rig.effects.at_work.lock().unwrap().1,
+        rig.effects.in_flight.lock().unwrap().1,
         3,
         "one of each key at once"
     );
 }
 
 #[tokio::test]
-async fn a_poison_event_parks_its_key_and_a_retry_brings_it_in_order() {
+async fn a_poison_event_parks_its_key_and_a_retry_delivers_in_order() {
     let mut rig = TestEngine::new();
     rig.effects
         .fail("a1", Failure::Permanent("404".into()), u32::MAX);
@@ -346,33 +346,33 @@ async fn a_poison_event_parks_its_key_and_a_retry_brings_it_in_order() {
         rig.queue.send(sample("a", &format!("a{n}"), 2 * n));
         rig.queue.send(sample("b", &format!("b{n}"), 2 * n + 1));
     }
-    rig.until(async || rig.queue.is_empty()).await;
+    rig.run_until(async || rig.queue.is_empty()).await;
     assert_eq!(
-        (rig.of("a"), rig.of("b")),
+        (rig.delivered_for("a"), rig.delivered_for("b")),
         (numbered("a", 1), numbered("b", 4))
     );
     assert_eq!(rig.amount().await.events, 3);
 
     rig.effects.heal();
-    asked(&*rig.parking, CommandKind::Retry, None).await;
+    run_command(&*rig.parking, CommandKind::Retry, None).await;
     rig.stop = CancellationToken::new();
     // An event that arrives during the retry is delivered after the parked events.
     rig.queue.send(sample("a", "a4", 20));
-    rig.until(async || rig.of("a").len() == 5 && rig.queue.is_empty())
+    rig.run_until(async || rig.delivered_for("a").len() == 5 && rig.queue.is_empty())
         .await;
-    assert_eq!(rig.of("a"), numbered("a", 5));
+    assert_eq!(rig.delivered_for("a"), numbered("a", 5));
     assert_eq!(rig.amount().await.keys, 0);
 }
 
 #[tokio::test]
-async fn what_passes_is_tried_again_and_what_does_not_is_parked_with_its_attempts() {
+async fn transient_failures_are_retried_and_persistent_ones_are_parked_with_their_attempts() {
     let rig = TestEngine::new();
     rig.effects.fail("a0", Failure::transient("503"), 2);
     rig.effects
         .fail("b0", Failure::OutOfOrder("b-1".into()), u32::MAX);
     rig.queue.send(sample("a", "a0", 1));
     rig.queue.send(sample("b", "b0", 2));
-    rig.until(async || rig.queue.is_empty()).await;
+    rig.run_until(async || rig.queue.is_empty()).await;
     assert_eq!(rig.effects.seen(), ["a0"]);
     let failed = parking::first(&*rig.parking, "b").await;
     let failed = failed.unwrap().unwrap().failed.unwrap();
@@ -384,16 +384,16 @@ async fn what_passes_is_tried_again_and_what_does_not_is_parked_with_its_attempt
 }
 
 #[tokio::test]
-async fn what_is_here_is_bounded_by_count_and_bytes() {
+async fn in_flight_events_are_bounded_by_count_and_bytes() {
     let mut rig = TestEngine::new();
     rig.limits.max_in_flight = 7;
     for n in 0..100 {
         rig.queue
             .send(sample(&format!("k{n}"), &format!("k{n}"), n));
     }
-    rig.until(async || rig.queue.is_empty()).await;
+    rig.run_until(async || rig.queue.is_empty()).await;
     assert_eq!(rig.effects.seen().len(), 100);
-    assert!(rig.queue.state().most_in_flight <= 7);
+    assert!(rig.queue.state().max_in_flight <= 7);
 
     let mut rig = TestEngine::new();
     rig.limits.max_bytes = 1;
@@ -401,38 +401,38 @@ async fn what_is_here_is_bounded_by_count_and_bytes() {
         rig.queue
             .send(sample(&format!("k{n}"), &format!("k{n}"), n));
     }
-    rig.until(async || rig.queue.is_empty()).await;
-    assert_eq!(rig.queue.state().most_in_flight, 1);
+    rig.run_until(async || rig.queue.is_empty()).await;
+    assert_eq!(rig.queue.state().max_in_flight, 1);
 }
 
 #[tokio::test(start_paused = true)]
-async fn receipts_are_extended_while_an_event_is_at_work() {
+async fn visibility_is_extended_while_an_event_is_in_flight() {
     let mut rig = TestEngine::new();
     rig.limits.visibility = Duration::from_millis(90);
     rig.effects.slow = Duration::from_millis(300);
     rig.queue.send(sample("a", "a0", 1));
-    rig.until(async || rig.queue.is_empty()).await;
+    rig.run_until(async || rig.queue.is_empty()).await;
     let hidden = rig.queue.state().hidden.len();
     assert!(hidden >= 2, "{hidden} heartbeats in 300 ms");
 }
 
 #[tokio::test]
-async fn an_event_whose_receipt_was_lost_has_no_second_effect() {
+async fn an_event_whose_receipt_was_lost_is_not_delivered_twice() {
     let mut rig = TestEngine::new();
     rig.queue.state().loses_receipts = true;
     rig.queue.send(sample("a", "a0", 1));
-    rig.until(async || rig.effects.seen().len() == 1).await;
+    rig.run_until(async || rig.effects.seen().len() == 1).await;
     assert!(!rig.queue.is_empty(), "it was not acknowledged");
     // Simulate redelivery after the visibility timeout expires.
-    let again: Vec<Event> = std::mem::take(&mut rig.queue.state().in_flight)
+    let redelivered: Vec<Event> = std::mem::take(&mut rig.queue.state().in_flight)
         .into_values()
         .collect();
     rig.queue.state().loses_receipts = false;
-    for event in again {
+    for event in redelivered {
         rig.queue.send(event);
     }
     rig.stop = CancellationToken::new();
-    rig.until(async || rig.queue.is_empty()).await;
+    rig.run_until(async || rig.queue.is_empty()).await;
     assert_eq!(rig.effects.seen(), ["a0"]);
 }
 
@@ -441,55 +441,55 @@ async fn an_event_is_acknowledged_when_all_of_its_destinations_are_done() {
     let mut rig = TestEngine::new();
     rig.names = vec!["first", "second"];
     rig.queue.send(sample("a", "a0", 1));
-    rig.until(async || rig.queue.is_empty()).await;
+    rig.run_until(async || rig.queue.is_empty()).await;
     assert_eq!(rig.effects.seen(), ["a0", "a0"], "once at each");
     assert!(rig.parking.done("effect of a0").await.unwrap().is_empty());
 }
 
 #[tokio::test]
-async fn a_stop_gives_back_what_waits_and_nothing_is_lost() {
+async fn shutdown_releases_waiting_events_and_loses_none() {
     let mut rig = TestEngine::new();
     rig.effects.slow = Duration::from_millis(50);
     rig.limits.max_in_flight = 5;
     for n in 0..5 {
         rig.queue.send(sample("a", &format!("a{n}"), n));
     }
-    rig.until(async || !rig.effects.seen().is_empty()).await;
+    rig.run_until(async || !rig.effects.seen().is_empty()).await;
     let done = rig.effects.seen().len();
     assert!(done < 5, "{done}");
     assert_eq!(rig.queue.state().waiting.len() + done, 5);
     rig.stop = CancellationToken::new();
-    rig.until(async || rig.queue.is_empty()).await;
+    rig.run_until(async || rig.queue.is_empty()).await;
     assert_eq!(rig.effects.seen(), numbered("a", 5));
 }
 
 /// The receipt handle expires before the parked event's message is deleted, so the queue redelivers the message after
 /// an operator has retried the event.
 #[tokio::test]
-async fn a_parked_event_whose_message_comes_again_after_its_retry_has_no_second_effect() {
+async fn a_parked_event_received_again_after_its_retry_is_not_delivered_twice() {
     let mut rig = TestEngine::new();
     rig.queue.state().loses_receipts = true;
     rig.effects.fail("a1", Failure::Permanent("422".into()), 1);
     rig.queue.send(sample("a", "a1", 1));
-    rig.until(async || rig.amount().await.events == 1).await;
+    rig.run_until(async || rig.amount().await.events == 1).await;
 
     rig.stop = CancellationToken::new();
-    asked(&*rig.parking, CommandKind::Retry, None).await;
-    rig.until(async || rig.amount().await.events == 0).await;
+    run_command(&*rig.parking, CommandKind::Retry, None).await;
+    rig.run_until(async || rig.amount().await.events == 0).await;
     assert_eq!(rig.effects.seen(), ["a1"]);
 
     rig.stop = CancellationToken::new();
     {
         let mut state = rig.queue.state();
         state.loses_receipts = false;
-        let again = std::mem::take(&mut state.in_flight);
-        state.waiting.extend(again.into_values());
+        let redelivered = std::mem::take(&mut state.in_flight);
+        state.waiting.extend(redelivered.into_values());
     }
-    rig.until(async || rig.queue.is_empty()).await;
+    rig.run_until(async || rig.queue.is_empty()).await;
     assert_eq!(rig.effects.seen(), ["a1"], "its message came again");
-    let known_by = sample("a", "a1", 1).known_by().to_owned();
+    let idempotency_key = sample("a", "a1", 1).idempotency_key().to_owned();
     assert!(
-        rig.parking.done(&known_by).await.unwrap().is_empty(),
+        rig.parking.done(&idempotency_key).await.unwrap().is_empty(),
         "it is remembered for ever"
     );
 }

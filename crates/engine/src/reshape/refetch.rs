@@ -32,7 +32,7 @@ impl Refetch {
         order: ProbeOrder,
     ) -> Result<Item, FailedAttempt> {
         let path = self.path.text(event, cache).await?;
-        let (permit, _place) = self.api.fetch_turn(order).await;
+        let (permit, _slot) = self.api.fetch_turn(order).await;
         let mut fetched = self.api.call.fetch(&path, self.max_body).await;
         match &mut fetched {
             // The API works. The resource may be too new to be visible, or it may have been deleted.

@@ -59,11 +59,11 @@ impl Share {
             THREADS.acquire().await,
         );
         let work = prepare();
-        let ended = tokio::task::spawn_blocking(move || {
+        let result = tokio::task::spawn_blocking(move || {
             let _permits = permits;
             work()
         });
-        ended.await.map_err(|error| ProgramError {
+        result.await.map_err(|error| ProgramError {
             message: error.to_string(),
             is_temporary: error.is_cancelled(),
         })?

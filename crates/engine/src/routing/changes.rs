@@ -28,7 +28,7 @@ pub struct RouteHistory(Arc<[RouteVersion]>);
 
 impl RouteHistory {
     /// Returns the history after `index` has been loaded. A change of filters alone is no new version.
-    pub(super) fn with(&self, index: &Arc<RouteIndex>, since: u64) -> Self {
+    pub(super) fn with_version(&self, index: &Arc<RouteIndex>, since: u64) -> Self {
         let mut versions = self.0.to_vec();
         let index = Arc::clone(index);
         match versions.last_mut() {
@@ -42,7 +42,7 @@ impl RouteHistory {
         Self(versions[versions.len().saturating_sub(MAX_VERSIONS)..].into())
     }
 
-    fn at(&self, version: u64) -> Option<&RouteVersion> {
+    fn at_version(&self, version: u64) -> Option<&RouteVersion> {
         self.0.iter().rfind(|routes| routes.since <= version)
     }
 }
@@ -66,7 +66,8 @@ impl<'a> Period<'a> {
     /// Returns the destinations of an event's routes, sorted.
     fn matched(&self, event: &EntryRoute) -> Vec<&'a str> {
         let routes = self.routes(&event.tenant);
-        let matching = routes.filter(|route| route.fits(&event.tenant, &event.source, &event.kind));
+        let matching =
+            routes.filter(|route| route.matches(&event.tenant, &event.source, &event.kind));
         let mut names = select(matching).unwrap_or_default();
         names.sort_unstable();
         names
@@ -97,13 +98,17 @@ pub(crate) fn without<'a>(names: &[&'a str], known: &[impl AsRef<str>]) -> Vec<&
 
 impl<D: Deliver> Routing<D> {
     fn histories(&self, tenant: &str) -> impl Iterator<Item = &RouteHistory> {
-        let own = self.tenant(tenant).map(|own| &own.history);
-        std::iter::once(&self.history).chain(own)
+        let tenant_routing = self
+            .tenant(tenant)
+            .map(|tenant_routing| &tenant_routing.history);
+        std::iter::once(&self.history).chain(tenant_routing)
     }
 
     /// Returns `None` if the tenant's routes in that version are not known.
     fn period(&self, tenant: &str, version: u64) -> Option<Period<'_>> {
-        let parts = self.histories(tenant).map(|history| history.at(version));
+        let parts = self
+            .histories(tenant)
+            .map(|history| history.at_version(version));
         parts.collect::<Option<_>>().map(Period)
     }
 
@@ -142,7 +147,7 @@ impl<D: Deliver> Routing<D> {
         let mut types = BTreeMap::<_, BTreeSet<_>>::new();
         for route in period
             .routes(tenant)
-            .filter(|route| route.fits_source(source))
+            .filter(|route| route.matches_source(source))
         {
             for name in &route.to {
                 types

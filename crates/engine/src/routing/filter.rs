@@ -36,11 +36,11 @@ pub(crate) fn decide(
     filters: &[Script],
     event: &Received<'_>,
     cache: Option<&InputCache>,
-    began: Instant,
+    started_at: Instant,
 ) -> Option<bool> {
     let mut result = Some(filters.is_empty());
     for filter in filters {
-        let can_run = (cache.is_some() || !filter.reads_body) && began.elapsed() < TIME_LIMIT;
+        let can_run = (cache.is_some() || !filter.reads_body) && started_at.elapsed() < TIME_LIMIT;
         match can_run
             .then(|| filter.passes_now(event, cache.unwrap_or(&InputCache::default())))
             .flatten()
@@ -58,7 +58,7 @@ impl<D: Deliver> Routing<D> {
         !self.routes.filters.is_empty()
             || self
                 .tenant(tenant)
-                .is_some_and(|own| !own.routes.filters.is_empty())
+                .is_some_and(|tenant_routing| !tenant_routing.routes.filters.is_empty())
     }
 
     /// Returns the filters of which one must pass for a destination. There are none if a route without a filter selects it.
@@ -150,9 +150,9 @@ impl<D: Deliver> Routing<D> {
             ..FilterResult::default()
         };
         if self.has_filters(event.tenant) {
-            let began = Instant::now();
+            let started_at = Instant::now();
             result.selected.retain(|name| {
-                let passes = decide(&self.filters(event, name), event, cache, began);
+                let passes = decide(&self.filters(event, name), event, cache, started_at);
                 match passes {
                     Some(true) => {}
                     Some(false) => result.excluded.push(name),

@@ -5,7 +5,7 @@ pub mod unmatched;
 
 use std::collections::HashMap;
 
-use hookgate_delivery::pattern::fits;
+use hookgate_delivery::pattern::matches_pattern;
 use unmatched::UnmatchedRules;
 
 use crate::reshape::script::Script;
@@ -72,24 +72,28 @@ impl Route {
     /// Returns whether a source pattern matches.
     #[doc(hidden)]
     pub fn names_source(&self, source: &str) -> bool {
-        self.sources().any(|pattern| fits(pattern, source))
+        self.sources()
+            .any(|pattern| matches_pattern(pattern, source))
     }
 
     /// Returns whether a type pattern matches. A notification matches only patterns that are meant for notifications.
     #[doc(hidden)]
-    pub fn fits_type(&self, source: &str, kind: &str) -> bool {
+    pub fn matches_type(&self, source: &str, kind: &str) -> bool {
         self.kinds().any(|pattern| {
-            fits(pattern, kind) && (source != SYSTEM || pattern.starts_with(NOTIFICATION_PREFIX))
+            matches_pattern(pattern, kind)
+                && (source != SYSTEM || pattern.starts_with(NOTIFICATION_PREFIX))
         })
     }
 
     /// Returns whether the route can match any event of a source.
-    pub(crate) fn fits_source(&self, source: &str) -> bool {
+    pub(crate) fn matches_source(&self, source: &str) -> bool {
         self.names_source(source) && (source != SYSTEM || self.names_notifications())
     }
 
-    pub(crate) fn fits(&self, tenant: &str, source: &str, kind: &str) -> bool {
-        fits(&self.tenant, tenant) && self.names_source(source) && self.fits_type(source, kind)
+    pub(crate) fn matches(&self, tenant: &str, source: &str, kind: &str) -> bool {
+        matches_pattern(&self.tenant, tenant)
+            && self.names_source(source)
+            && self.matches_type(source, kind)
     }
 }
 
@@ -104,16 +108,16 @@ pub fn destinations<'a>(
     select(
         routes
             .iter()
-            .filter(|route| route.fits(tenant, source, kind)),
+            .filter(|route| route.matches(tenant, source, kind)),
     )
 }
 
 /// Returns the destinations of the matching routes, in order and without duplicates, or `None` if there are no routes.
 pub(crate) fn select<'a>(matching: impl Iterator<Item = &'a Route>) -> Option<Vec<&'a str>> {
-    let mut fitting = matching.peekable();
-    fitting.peek()?;
+    let mut matches = matching.peekable();
+    matches.peek()?;
     let mut all: Vec<&str> = Vec::new();
-    for name in fitting.flat_map(|route| &route.to) {
+    for name in matches.flat_map(|route| &route.to) {
         if !all.contains(&name.as_str()) {
             all.push(name);
         }
@@ -130,7 +134,7 @@ pub struct RouteIndex {
     routes: Vec<Route>,
     /// The filters, by the position of their routes.
     pub(crate) filters: HashMap<usize, Script>,
-    pub(crate) names_notifications: bool,
+    pub(crate) has_notification_routes: bool,
     /// The rules for events that no route matches.
     pub unmatched: UnmatchedRules,
     /// The positions of the routes that name one tenant, by tenant.
@@ -154,7 +158,7 @@ impl RouteIndex {
                     .push(position);
             }
         }
-        index.names_notifications = routes.iter().any(Route::names_notifications);
+        index.has_notification_routes = routes.iter().any(Route::names_notifications);
         Self { routes, ..index }
     }
 
@@ -187,7 +191,7 @@ impl RouteIndex {
         let shared = self
             .shared
             .iter()
-            .filter(move |position| fits(&self.routes[**position].tenant, tenant));
+            .filter(move |position| matches_pattern(&self.routes[**position].tenant, tenant));
         let mut shared = shared.peekable();
         std::iter::from_fn(move || {
             let position = match (own.peek(), shared.peek()) {
@@ -206,9 +210,9 @@ impl RouteIndex {
         source: &str,
         kind: &str,
     ) -> impl Iterator<Item = (&'a Route, Option<&'a Script>)> {
-        let routes = self
-            .of_tenant(tenant)
-            .filter(move |(_, route)| route.names_source(source) && route.fits_type(source, kind));
+        let routes = self.of_tenant(tenant).filter(move |(_, route)| {
+            route.names_source(source) && route.matches_type(source, kind)
+        });
         routes.map(|(position, route)| (route, self.filters.get(&position)))
     }
 }
@@ -243,7 +247,7 @@ mod tests {
             (SYSTEM, "hookgate.key.parked", false),
         ] {
             assert_eq!(
-                route.fits("acme", source, kind),
+                route.matches("acme", source, kind),
                 expected,
                 "{source} {kind}"
             );
@@ -251,7 +255,7 @@ mod tests {
     }
 
     #[test]
-    fn all_routes_that_fit_count_and_none_is_told_apart_from_nothing() {
+    fn all_matching_routes_apply_and_no_match_differs_from_no_destinations() {
         let route = |source: &str, to: &[&str]| Route {
             tenant: "*".into(),
             source: source.into(),
@@ -263,10 +267,10 @@ mod tests {
             route("g*", &["b", "c"]),
             route("noise", &[]),
         ];
-        let of = |source| destinations(&routes, "t", source, "k");
-        assert_eq!(of("gh"), Some(vec!["a", "b", "c"]));
-        assert_eq!(of("noise"), Some(vec![]));
-        assert_eq!(of("stripe"), None);
+        let destinations_for = |source| destinations(&routes, "t", source, "k");
+        assert_eq!(destinations_for("gh"), Some(vec!["a", "b", "c"]));
+        assert_eq!(destinations_for("noise"), Some(vec![]));
+        assert_eq!(destinations_for("stripe"), None);
     }
 
     #[test]

@@ -11,15 +11,15 @@ use super::trace::{Fact, Observation, Violation, actions, violation};
 const MAX_DELAY: u128 = 8000;
 
 /// The time in milliseconds within which a worker acts on a change of the routes.
-const REACTION: u128 = 3000;
+const REACTION_TIME_MS: u128 = 3000;
 
-/// A request that a destination has accepted. `began` and `index` are positions in the trace.
+/// A request that a destination has accepted. `start_index` and `index` are positions in the trace.
 #[derive(Clone, Copy)]
 struct Arrival<'a> {
     event: Sample,
     item: usize,
     at: &'a str,
-    began: usize,
+    start_index: usize,
     index: usize,
 }
 
@@ -63,7 +63,7 @@ fn may_be_overtaken(past: &[Observation], arrival: Arrival<'_>, later: Arrival<'
     let has = |is_wanted: fn(&Action) -> bool| actions(past).any(is_wanted);
     let changes = changes(past, arrival);
     // An entry cannot precede a request that began before the change which hands it over.
-    let is_moved_later = !tables(&past[later.began..], None).is_empty();
+    let is_moved_later = !tables(&past[later.start_index..], None).is_empty();
     let overlaps = has(is_partial_change) || (changes > 1 && has(Action::forgets_routes));
     (changes > 0 && (is_moved_later || overlaps || has(is_command) || has(Action::breaks_leases)))
         || past.iter().any(|seen| matches!(seen.fact, Fact::DeadLettered(event) if event == arrival.event.number || event == later.event.number))
@@ -134,7 +134,10 @@ fn check_arrival(
 ) -> Result<(), Violation> {
     let Arrival { event, at, .. } = arrival;
     let past = &trace[..arrival.index];
-    let own = tables(&past[..arrival.began], Some(trace[arrival.index].process));
+    let own = tables(
+        &past[..arrival.start_index],
+        Some(trace[arrival.index].process),
+    );
     let is_named = own
         .last()
         .is_some_and(|table| matches!(table.rule(at), Rule::Types(..)));
@@ -161,7 +164,7 @@ fn check_arrival(
 }
 
 /// Checks that a waiting entry was not to be handed over, whatever the health of its destination.
-fn check_waiting(past: &[Observation], event: Sample, place: &str) -> Result<(), Violation> {
+fn check_waiting(past: &[Observation], event: Sample, destination: &str) -> Result<(), Violation> {
     let loaded_at = |table| {
         past.iter()
             .rfind(|seen| seen.fact == Fact::Loaded(table))
@@ -170,12 +173,15 @@ fn check_waiting(past: &[Observation], event: Sample, place: &str) -> Result<(),
     };
     if let [ref earlier @ .., before, after] = tables(past, None)[..]
         // A change that is undone before any worker has acted on it is no change.
-        && !(earlier.iter().any(|table| table.matched(event) == after.matched(event)) && loaded_at(after) < loaded_at(before) + REACTION)
-        && after.rule(place) != Rule::Removed
-        && !before.replacements(&after, place, event).is_empty()
+        && !(earlier.iter().any(|table| table.matched(event) == after.matched(event)) && loaded_at(after) < loaded_at(before) + REACTION_TIME_MS)
+        && after.rule(destination) != Rule::Removed
+        && !before.replacements(&after, destination, event).is_empty()
         && !actions(past).any(|action| delays_all(action) || is_partial_change(action))
     {
-        return violation(event.number, format!("was not handed over by `{place}`"));
+        return violation(
+            event.number,
+            format!("was not handed over by `{destination}`"),
+        );
     }
     Ok(())
 }
@@ -188,21 +194,21 @@ pub fn check(scenario: &Scenario, trace: &[Observation]) -> Result<(), Violation
                 event,
                 item,
                 at,
-                began,
+                start_index,
             } => {
                 let arrival = Arrival {
                     event: scenario.events[*event],
                     item: *item,
                     at,
-                    began: *began,
+                    start_index: *start_index,
                     index,
                 };
                 let line = lines.entry((at, arrival.event.key)).or_default();
                 check_arrival(trace, arrival, line)?;
                 line.push(arrival);
             }
-            Fact::Waiting(event, place) => {
-                check_waiting(&trace[..index], scenario.events[*event], place)?;
+            Fact::Waiting(event, destination) => {
+                check_waiting(&trace[..index], scenario.events[*event], destination)?;
             }
             _ => {}
         }

@@ -24,26 +24,31 @@ struct Account<'a> {
 }
 
 impl Account<'_> {
-    fn is_stored(&self, place: &str) -> bool {
-        self.stored.get(place).is_some_and(|copies| *copies > 0)
+    fn is_stored(&self, destination: &str) -> bool {
+        self.stored
+            .get(destination)
+            .is_some_and(|copies| *copies > 0)
     }
 
-    fn is_delivered(&self, event: Sample, place: &str) -> bool {
-        (0..item_count(event.number, place)).all(|item| self.arrived.contains(&(place, item)))
+    fn is_delivered(&self, event: Sample, destination: &str) -> bool {
+        (0..item_count(event.number, destination))
+            .all(|item| self.arrived.contains(&(destination, item)))
     }
 
-    fn is_excluded(&self, event: Sample, place: &str) -> bool {
-        (self.tables.iter()).any(|table| table.rule(place).excludes(event))
+    fn is_excluded(&self, event: Sample, destination: &str) -> bool {
+        (self.tables.iter()).any(|table| table.rule(destination).excludes(event))
     }
 
     /// Returns whether a destination has the event, will get it, or does not want it.
-    fn is_covered(&self, event: Sample, place: &str) -> bool {
-        self.is_stored(place) || self.is_delivered(event, place) || self.is_excluded(event, place)
+    fn is_covered(&self, event: Sample, destination: &str) -> bool {
+        self.is_stored(destination)
+            || self.is_delivered(event, destination)
+            || self.is_excluded(event, destination)
     }
 
     /// Like [`Self::is_covered`], but an entry that has been removed counts too. Its removal was checked by itself.
-    fn was_covered(&self, event: Sample, place: &str) -> bool {
-        self.stored.contains_key(place) || self.is_covered(event, place)
+    fn was_covered(&self, event: Sample, destination: &str) -> bool {
+        self.stored.contains_key(destination) || self.is_covered(event, destination)
     }
 
     /// Checks that an event which has left the queue and the unrouted places has been routed by some table.
@@ -61,31 +66,34 @@ impl Account<'_> {
     }
 
     fn check_end(&self, event: Sample) -> Result<(), Violation> {
-        for place in self.tables[0].matched(event) {
-            if FIXED.contains(&place) && !self.is_audited && !self.is_covered(event, place) {
-                return violation(event.number, format!("is lost at `{place}`"));
+        for destination in self.tables[0].matched(event) {
+            if FIXED.contains(&destination)
+                && !self.is_audited
+                && !self.is_covered(event, destination)
+            {
+                return violation(event.number, format!("is lost at `{destination}`"));
             }
         }
         Ok(())
     }
 
     fn check_history(&self, event: Sample) -> Result<(), Violation> {
-        for place in MOVABLE.into_iter().chain(FIXED).chain([HELD, FOR_ALL]) {
-            let has_arrived = self.arrived.iter().any(|(at, _)| *at == place);
-            let state = self.history.get(place);
+        for destination in MOVABLE.into_iter().chain(FIXED).chain([HELD, FOR_ALL]) {
+            let has_arrived = self.arrived.iter().any(|(at, _)| *at == destination);
+            let state = self.history.get(destination);
             let is_true = match state {
                 Some(State::Delivered) => has_arrived || self.is_audited,
                 Some(State::Waiting | State::Parked | State::Queued) => false,
-                _ if has_arrived && FIXED.contains(&place) => self.is_audited,
-                Some(State::Filtered) if [HELD, FOR_ALL].contains(&place) => {
+                _ if has_arrived && FIXED.contains(&destination) => self.is_audited,
+                Some(State::Filtered) if [HELD, FOR_ALL].contains(&destination) => {
                     self.tables.iter().any(|table| table.skips(event))
                 }
-                Some(State::Filtered) => self.is_covered(event, place),
+                Some(State::Filtered) => self.is_covered(event, destination),
                 Some(State::Dropped | State::Rerouted) => true,
-                None => place == FOR_ALL || !self.stored.contains_key(place),
+                None => destination == FOR_ALL || !self.stored.contains_key(destination),
             };
             if !is_true {
-                let problem = format!("has the state {state:?} at `{place}` in the history");
+                let problem = format!("has the state {state:?} at `{destination}` in the history");
                 return violation(event.number, problem);
             }
         }
@@ -108,26 +116,26 @@ impl Ledger<'_> {
         self.loaded.values().map(|all| all[all.len() - 1]).collect()
     }
 
-    fn may_remove(&self, event: Sample, place: &str, process: usize) -> bool {
+    fn may_remove(&self, event: Sample, destination: &str, process: usize) -> bool {
         let account = &self.accounts[event.number];
         // The verdict of a filter is final once the event is routed. Only a large event is filtered later.
-        let is_filtered = event.is_large && account.is_excluded(event, place);
-        if account.is_delivered(event, place) || account.is_audited || is_filtered {
+        let is_filtered = event.is_large && account.is_excluded(event, destination);
+        if account.is_delivered(event, destination) || account.is_audited || is_filtered {
             return true;
         }
         let tables = self.loaded.get(&process).map_or(&[][..], Vec::as_slice);
         let survives = MOVABLE.iter().any(|other| account.is_covered(event, other));
         let is_retried = |table: &Table| {
-            let rule = table.rule(place);
-            let is_asked = self
+            let rule = table.rule(destination);
+            let is_requested = self
                 .retried
                 .iter()
-                .any(|table| !table.rule(place).matches(event));
-            let is_dropped = is_asked && (table.drops || rule == Rule::Removed);
+                .any(|table| !table.rule(destination).matches(event));
+            let is_dropped = is_requested && (table.drops || rule == Rule::Removed);
             self.has_command && !rule.matches(event) && (survives || is_dropped)
         };
         let is_handed_over = (1..tables.len()).any(|index| {
-            let added = tables[index - 1].replacements(&tables[index], place, event);
+            let added = tables[index - 1].replacements(&tables[index], destination, event);
             let remains = |name: &&&str| {
                 (tables[index..].iter()).all(|table| table.rule(name).matches(event))
             };
@@ -142,10 +150,10 @@ impl Ledger<'_> {
 }
 
 /// Applies a step to an event's states as the history store does.
-fn record<'a>(states: &mut BTreeMap<&'a str, State>, place: &'a str, state: State) {
-    if place != FOR_ALL || state == State::Rerouted {
-        states.retain(|place, state| *place != FOR_ALL || state.is_final());
-        if place == FOR_ALL {
+fn record<'a>(states: &mut BTreeMap<&'a str, State>, destination: &'a str, state: State) {
+    if destination != FOR_ALL || state == State::Rerouted {
+        states.retain(|destination, state| *destination != FOR_ALL || state.is_final());
+        if destination == FOR_ALL {
             return;
         }
     } else if state == State::Dropped {
@@ -153,7 +161,7 @@ fn record<'a>(states: &mut BTreeMap<&'a str, State>, place: &'a str, state: Stat
             *other = state;
         }
     }
-    let current = states.entry(place).or_insert(state);
+    let current = states.entry(destination).or_insert(state);
     if state.replaces(*current) {
         *current = state;
     }
@@ -207,19 +215,21 @@ pub fn check(scenario: &Scenario, trace: &[Observation]) -> Result<(), Violation
             Fact::Acknowledged(_) => account.is_acknowledged = true,
             Fact::Audited(_) => account.is_audited = true,
             Fact::Arrived { at, item, .. } => _ = account.arrived.insert((at, *item)),
-            Fact::Recorded(_, place, state) => record(&mut account.history, place, *state),
-            Fact::Stored(_, place) => *account.stored.entry(place).or_default() += 1,
-            Fact::Removed(_, place) => *account.stored.entry(place).or_default() -= 1,
+            Fact::Recorded(_, destination, state) => {
+                record(&mut account.history, destination, *state);
+            }
+            Fact::Stored(_, destination) => *account.stored.entry(destination).or_default() += 1,
+            Fact::Removed(_, destination) => *account.stored.entry(destination).or_default() -= 1,
             _ => {}
         }
         if matches!(seen.fact, Fact::Acknowledged(_) | Fact::Removed(..)) {
             routing = routing.and_then(|()| account.check_routing(event));
         }
-        if let Fact::Removed(_, place) = &seen.fact
-            && ![HELD, FOR_ALL].contains(&place.as_str())
-            && !ledger.may_remove(event, place, seen.process)
+        if let Fact::Removed(_, destination) = &seen.fact
+            && ![HELD, FOR_ALL].contains(&destination.as_str())
+            && !ledger.may_remove(event, destination, seen.process)
         {
-            let problem = format!("was discarded at `{place}` after {} ms", seen.time);
+            let problem = format!("was discarded at `{destination}` after {} ms", seen.time);
             return violation(event.number, problem);
         }
     }

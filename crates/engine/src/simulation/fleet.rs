@@ -25,10 +25,10 @@ use super::worker::{Environment, Worker, full_name};
 use crate::routing::tenant::TenantMode;
 
 /// How often a process that has ended is started again.
-const SUPERVISION: Duration = Duration::from_millis(500);
+const SUPERVISION_INTERVAL: Duration = Duration::from_millis(500);
 
 /// How long the store must be unchanged before the remaining entries count as waiting.
-const QUIET: Duration = Duration::from_secs(10);
+const QUIET_PERIOD: Duration = Duration::from_secs(10);
 
 /// How long draining may take after the repair. It is much shorter than the largest step of the clock.
 const DRAIN_LIMIT: Duration = Duration::from_mins(5);
@@ -58,7 +58,7 @@ pub async fn run(scenario: &Scenario) -> Vec<Observation> {
             setup,
             queue: Arc::new(queue),
             dead_letters,
-            store: MemoryParking::default().through(operator.clone(), setup.workers == 1),
+            store: MemoryParking::default().with_link(operator.clone(), setup.workers == 1),
             bucket: Arc::default(),
             health: Arc::default(),
         },
@@ -97,7 +97,7 @@ impl Fleet<'_> {
     async fn wait(&mut self, length: Duration) {
         let end = Instant::now() + length;
         while Instant::now() < end {
-            sleep(SUPERVISION.min(end - Instant::now())).await;
+            sleep(SUPERVISION_INTERVAL.min(end - Instant::now())).await;
             for index in 0..self.workers.len() {
                 let worker = &mut self.workers[index];
                 worker.history.store();
@@ -208,8 +208,8 @@ impl Fleet<'_> {
             .values()
             .filter(|record| record.is_waiting());
         let facts = records.flat_map(|record| {
-            contents.entries[&record.id].values().map(|placed| {
-                let event = event_number(placed.entry.event.id());
+            contents.entries[&record.id].values().map(|entry| {
+                let event = event_number(entry.entry.event.id());
                 Fact::Waiting(event, without_tenant(&record.id.destination))
             })
         });
@@ -226,7 +226,7 @@ impl Fleet<'_> {
                     .into_iter()
                     .for_each(|fact| self.operator.observe(fact));
             }
-            self.wait(QUIET).await;
+            self.wait(QUIET_PERIOD).await;
         }
     }
 
@@ -297,7 +297,7 @@ impl Fleet<'_> {
         }
         let contents = self.environment.store.contents();
         let entry = contents.entries.values().flatten().next();
-        let event = entry.map(|(_, placed)| event_number(placed.entry.event.id()));
+        let event = entry.map(|(_, placed_entry)| event_number(placed_entry.entry.event.id()));
         let problem = format!("the workers stall with\n{:?}", contents.records.values());
         self.operator.observe(Fact::Invalid(event, problem));
     }

@@ -3,7 +3,7 @@
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
-use hookgate_delivery::broker::{BATCH, Broker, BrokerError, Pulled};
+use hookgate_delivery::broker::{BATCH_SIZE, Broker, BrokerError, Pulled};
 use hookgate_delivery::event::Event;
 use tokio::sync::Notify;
 use tokio::time::{Instant, timeout_at};
@@ -131,7 +131,7 @@ impl Broker for QueueClient {
         let deadline = Instant::now() + LONG_POLL;
         loop {
             let changed = queue.changed.notified();
-            let pulled = link.call(|| queue.receive(max.min(BATCH), link)).await;
+            let pulled = link.call(|| queue.receive(max.min(BATCH_SIZE), link)).await;
             let pulled = pulled.ok_or_else(unavailable)?;
             if !pulled.is_empty() || timeout_at(deadline, changed).await.is_err() {
                 return Ok(pulled);

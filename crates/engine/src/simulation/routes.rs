@@ -82,10 +82,10 @@ impl Table {
 
     /// Returns the destinations with which the change to `next` replaces `destination` for an event.
     pub fn replacements(&self, next: &Self, destination: &str, event: Sample) -> Vec<&'static str> {
-        let is_taken_away =
+        let is_removed =
             self.rule(destination).matches(event) && !next.rule(destination).matches(event);
         let mut added = next.matched(event);
-        added.retain(|name| is_taken_away && !self.rule(name).matches(event));
+        added.retain(|name| is_removed && !self.rule(name).matches(event));
         added
     }
 }

@@ -29,11 +29,13 @@ pub struct Application {
 
 impl Deliver for Application {
     async fn deliver(&self, request: &Received<'_>) -> Result<(), Failure> {
-        self.try_deliver(request).await.map_err(|it| it.failure)
+        self.try_deliver(request)
+            .await
+            .map_err(|failed| failed.failure)
     }
 
     async fn try_deliver(&self, request: &Received<'_>) -> Result<(), FailedAttempt> {
-        let began = self.link.trace.len();
+        let start_index = self.link.trace.len();
         let event = event_number(request.id);
         let item = (request.id.split_once('_')).map_or(0, |(_, item)| item.parse().unwrap());
         self.link.transmit().await;
@@ -61,7 +63,7 @@ impl Deliver for Application {
                 event,
                 item,
                 at: self.name.into(),
-                began,
+                start_index,
             });
         }
         if health == Some(Health::Slow) {
@@ -135,8 +137,8 @@ impl HistorySink for HistoryBuffer {
     fn message(&self, _: Message) {}
 
     fn step(&self, event: &Received<'_>, step: Step) {
-        let place = without_tenant(&step.destination);
-        let recorded = |state| Fact::Recorded(event_number(event.id), place, state);
+        let destination = without_tenant(&step.destination);
+        let recorded = |state| Fact::Recorded(event_number(event.id), destination, state);
         self.1.lock().unwrap().extend(step.state().map(recorded));
         if fastrand::bool() {
             self.store();

@@ -27,12 +27,12 @@ pub enum Fact {
     Removed(usize, String),
     /// An audit record says that an operator removes the event, or one of its items.
     Audited(usize),
-    /// A destination has accepted an item. `began` is the index in the trace at which the request began.
+    /// A destination has accepted an item. `start_index` is the index in the trace at which the request began.
     Arrived {
         event: usize,
         item: usize,
         at: String,
-        began: usize,
+        start_index: usize,
     },
     Recorded(usize, String, State),
     /// The entry is still there and not parked, long after the last action.

@@ -105,7 +105,11 @@ impl Worker {
             visibility: VISIBILITY,
             ..Limits::default()
         };
-        let store = Arc::new(environment.store.through(link.clone(), setup.workers == 1));
+        let store = Arc::new(
+            environment
+                .store
+                .with_link(link.clone(), setup.workers == 1),
+        );
         let history = Arc::new(HistoryBuffer(link.clone(), Mutex::default()));
         let recorder = Arc::<HistoryBuffer>::clone(&history);
         let work = Work {

@@ -33,7 +33,7 @@ const MAX_ERROR: usize = 16 << 10;
 const RETENTION_CHECK: Duration = Duration::from_secs(1);
 
 /// How long a failure must last before an event is parked because of the queue's retention.
-const LASTING: Duration = Duration::from_mins(10);
+const MIN_FAILURE_DURATION: Duration = Duration::from_mins(10);
 
 /// Where an event comes from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -121,7 +121,7 @@ impl Selection<'_> {
         work: &Processor<D, P>,
         event: &Received<'_>,
         mut origin: Origin,
-        hold: &impl WorkLease,
+        lease: &impl WorkLease,
     ) -> AttemptResult {
         let name = self.name;
         loop {
@@ -129,7 +129,7 @@ impl Selection<'_> {
                 let failed = unattempted_at(name, removal_message(name, ""));
                 return Err(Undelivered::Failed(failed));
             };
-            match self.series(work, &active, event, origin, hold).await {
+            match self.series(work, &active, event, origin, lease).await {
                 Ok(()) => return Ok(()),
                 Err(SeriesEnd::Undelivered(reason)) => return Err(reason),
                 // As after a restart, the count of attempts starts again and the stored age continues.
@@ -145,7 +145,7 @@ impl Selection<'_> {
         active: &ActiveDestination<D>,
         event: &Received<'_>,
         origin: Origin,
-        hold: &impl WorkLease,
+        lease: &impl WorkLease,
     ) -> Result<(), SeriesEnd> {
         let Self {
             name,
@@ -204,15 +204,15 @@ impl Selection<'_> {
             (series.first_at, series.error) = (latest.first_at, latest.error.clone());
             series.retries = Retries::restore(saved, &destination.breaker, series.time_paused());
         }
-        let ended = series.run(hold).await;
-        match (&ended, &series.record) {
+        let result = series.run(lease).await;
+        match (&result, &series.record) {
             (Err(SeriesEnd::Undelivered(Undelivered::Cancelled) | SeriesEnd::Replaced), _) => {
                 Box::pin(series.save_age()).await;
             }
             (_, Some(record)) if record.exists() => Box::pin(record.remove()).await,
             _ => {}
         }
-        ended
+        result
     }
 }
 
@@ -236,23 +236,23 @@ impl<D: Deliver, P: Parking> AttemptSeries<'_, D, P> {
         waiting: Waiting<'_>,
         has_failed: bool,
         error: &str,
-        hold: &impl WorkLease,
+        lease: &impl WorkLease,
     ) -> Result<T, SeriesEnd> {
         let destination = self.destination;
         let since = Instant::now();
         tokio::select! {
             biased;
-            () = hold.over().cancelled() => Err(CANCELLED),
-            () = hold.deferred(waiting) => Err(self.defer(waiting.delay.saturating_sub(since.elapsed()), error.to_owned())),
+            () = lease.over().cancelled() => Err(CANCELLED),
+            () = lease.deferred(waiting) => Err(self.defer(waiting.delay.saturating_sub(since.elapsed()), error.to_owned())),
             result = work => Ok(result),
             end = self.reloaded(error) => Err(end),
             // Time in a backlog alone parks nothing: the destination must still be failing.
             () = self.retries.expired(destination), if has_failed || destination.breaker.is_open() => Err(self.expire(error)),
-            () = self.nearly_deleted(hold) => Err(self.rescue(error)),
+            () = self.nearly_deleted(lease) => Err(self.rescue(error)),
         }
     }
 
-    async fn run(&mut self, hold: &impl WorkLease) -> Result<(), SeriesEnd> {
+    async fn run(&mut self, lease: &impl WorkLease) -> Result<(), SeriesEnd> {
         let name = self.name;
         let destination = self.destination;
         let event = self.event;
@@ -261,7 +261,7 @@ impl<D: Deliver, P: Parking> AttemptSeries<'_, D, P> {
         let mut has_failed = false;
         let mut error = self.error.clone();
         loop {
-            let (failed, result) = match self.attempt(delay, has_failed, &error, hold).await? {
+            let (failed, result) = match self.attempt(delay, has_failed, &error, lease).await? {
                 single::TurnResult::Done => return Ok(()),
                 single::TurnResult::Interrupted => {
                     delay = Duration::ZERO;
@@ -330,21 +330,21 @@ impl<D: Deliver, P: Parking> AttemptSeries<'_, D, P> {
 
     /// Completes when the event is still waiting for a failing HTTP destination in the last tenth of the queue's
     /// retention period. The queue would soon delete the event, whereas a parked event is kept.
-    async fn nearly_deleted(&self, hold: &impl WorkLease) {
+    async fn nearly_deleted(&self, lease: &impl WorkLease) {
         let breaker = &self.destination.breaker;
         let mut interval = RETENTION_CHECK;
         while self.destination.call.max_age().is_some() {
             if let Some(failing) = breaker.time_open().max(self.retries.age(breaker))
-                && let Some(retention) = Box::pin(hold.retention()).await
+                && let Some(retention) = Box::pin(lease.retention()).await
             {
                 let age = clock::wall_ms().saturating_sub(self.event.context.received_at);
                 // An old event is not parked for a brief failure.
                 if Duration::from_millis(age) >= retention / 10 * 9
-                    && failing >= LASTING.min(retention / 10)
+                    && failing >= MIN_FAILURE_DURATION.min(retention / 10)
                 {
                     return;
                 }
-                interval = (retention / 100).clamp(RETENTION_CHECK / 10, LASTING);
+                interval = (retention / 100).clamp(RETENTION_CHECK / 10, MIN_FAILURE_DURATION);
             }
             sleep(interval).await;
         }
@@ -352,7 +352,7 @@ impl<D: Deliver, P: Parking> AttemptSeries<'_, D, P> {
     }
 
     /// Returns how the series ends if reloads have removed or replaced its destination, or changed its routes.
-    fn effect_of_reloads(&self, error: &str) -> Option<SeriesEnd> {
+    fn end_after_reloads(&self, error: &str) -> Option<SeriesEnd> {
         let routing = self.work.routing.load();
         if routing.version == self.version {
             return None;
@@ -384,7 +384,7 @@ impl<D: Deliver, P: Parking> AttemptSeries<'_, D, P> {
     async fn reloaded(&self, error: &str) -> SeriesEnd {
         loop {
             let reloaded = self.work.routing.reloaded.notified();
-            if let Some(end) = self.effect_of_reloads(error) {
+            if let Some(end) = self.end_after_reloads(error) {
                 return end;
             }
             reloaded.await;

@@ -59,7 +59,7 @@ pub struct BacklogRuntime {
     /// Cancelled, and replaced, to abort those tasks.
     abort: ArcSwap<CancellationToken>,
     /// Cancelled when the shutdown grace period expires, which aborts attempts in progress.
-    pub(crate) cut: CancellationToken,
+    pub(crate) grace_expired: CancellationToken,
     /// Cancelled once the store's settings have been read. No event is attempted before, because its destination may be
     /// paused.
     pub loaded: CancellationToken,
@@ -96,7 +96,7 @@ impl BacklogRuntime {
             limits: limits.clone(),
             tasks: TaskTracker::new(),
             abort: ArcSwap::default(),
-            cut: CancellationToken::new(),
+            grace_expired: CancellationToken::new(),
             loaded: CancellationToken::new(),
             refresh: Notify::new(),
             poll_requests: tokio::sync::Mutex::default(),

@@ -59,10 +59,10 @@ impl SentBatches {
         if keys.is_empty() {
             return Vec::new();
         }
-        let effect = event.known_by();
+        let idempotency_key = event.idempotency_key();
         let own = [
-            ReservedKey::SkippedItems(destination, effect).encode(),
-            ReservedKey::SentItems(None, destination, effect).encode(),
+            ReservedKey::SkippedItems(destination, idempotency_key).encode(),
+            ReservedKey::SentItems(None, destination, idempotency_key).encode(),
         ];
         own.into_iter().filter(|key| keys.remove(key)).collect()
     }
@@ -153,7 +153,7 @@ impl<D: Deliver, P: Parking> ItemSender<'_, D, P> {
         &self,
         batch: &ItemBatch<'_, D>,
         event: &Received<'_>,
-        hold: &impl WorkLease,
+        lease: &impl WorkLease,
     ) -> Result<BatchState, ParkingError> {
         let mut state = BatchState {
             digests: digests(batch.items),
@@ -164,12 +164,12 @@ impl<D: Deliver, P: Parking> ItemSender<'_, D, P> {
         }
         let key = ReservedKey::SentItems(batch.replay, batch.name, &event.effect()).encode();
         let read = || self.store.parking.done(&key);
-        state.progress = Box::pin(self.store.retry(event.group, hold, read)).await?;
+        state.progress = Box::pin(self.store.retry(event.group, lease, read)).await?;
         state.key = Some(key);
         if batch.replay.is_none() {
             let key = ReservedKey::SkippedItems(batch.name, &event.effect()).encode();
             let read = || self.store.parking.done(&key);
-            state.skipped = Box::pin(self.store.retry(event.group, hold, read)).await?;
+            state.skipped = Box::pin(self.store.retry(event.group, lease, read)).await?;
         }
         Ok(state)
     }
@@ -179,7 +179,7 @@ impl<D: Deliver, P: Parking> ItemSender<'_, D, P> {
         &self,
         batch: ItemBatch<'_, D>,
         event: &Received<'_>,
-        hold: &impl WorkLease,
+        lease: &impl WorkLease,
         response: &mut ResponseCapture,
     ) -> Option<Result<(), FailedAttempt>> {
         let ItemBatch {
@@ -192,7 +192,7 @@ impl<D: Deliver, P: Parking> ItemSender<'_, D, P> {
         } = batch;
         let destination = &active.destination;
         let reshaper = active.declaration.reshaper.as_ref()?;
-        let state = self.batch_state(&batch, event, hold).await.ok()?;
+        let state = self.batch_state(&batch, event, lease).await.ok()?;
         let first = state.first();
         let is_restarted = first == 0 && finished_digest(&state.progress).is_some();
         let mut has_sent = false;
@@ -203,17 +203,17 @@ impl<D: Deliver, P: Parking> ItemSender<'_, D, P> {
                 continue;
             }
             *response = ResponseCapture::new(response.wants_body);
-            let rendered = hold.over().run_until_cancelled(async {
+            let rendered = lease.over().run_until_cancelled(async {
                 if let Some(pace) = destination.call.pace() {
                     if has_sent {
                         pace.next_request().await;
                     }
-                    pace.keep_distance(|| permit.is_valid()).await;
+                    pace.space_requests(|| permit.is_valid()).await;
                 }
                 reshaper.render(items, &item, cache).await
             });
             let sent = match rendered.await? {
-                Ok(_) if destination.breaker.is_paused() || !hold.lasts().await => return None,
+                Ok(_) if destination.breaker.is_paused() || !lease.lasts().await => return None,
                 Ok(_) if has_sent && !self.routing.is_current(name, active) => return None,
                 Ok(_) if !permit.is_valid() => return None,
                 Ok(rendered) => {
@@ -230,15 +230,15 @@ impl<D: Deliver, P: Parking> ItemSender<'_, D, P> {
                 }
                 if let Some(key) = state.key.as_ref().filter(|_| replay.is_none())
                     && let Some(progress) = state.after_failure(position, &item)
-                    && hold.lasts().await
+                    && lease.lasts().await
                 {
-                    self.save(key, &progress, event, hold).await?;
+                    self.save(key, &progress, event, lease).await?;
                 }
                 return Some(Err(items.locate(failed, index)));
             }
             has_sent = true;
             if let Some(key) = state.key.as_ref().filter(|_| index + 1 < items.len()) {
-                self.save(key, &state.digests[index..=index], event, hold)
+                self.save(key, &state.digests[index..=index], event, lease)
                     .await?;
             }
         }

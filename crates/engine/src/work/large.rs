@@ -17,7 +17,7 @@ use crate::telemetry::Telemetry;
 pub struct LargeBodies {
     store: Option<Arc<dyn BodyStore>>,
     /// The copies that belong to stored events.
-    pub(super) kept: Option<Arc<KeptBodies>>,
+    pub(super) kept_bodies: Option<Arc<KeptBodies>>,
     /// One permit for each byte. It is separate from the limit on received messages, so that small events do not wait.
     memory: Semaphore,
     max_bytes: u32,
@@ -40,7 +40,7 @@ impl Default for LargeBodies {
     fn default() -> Self {
         Self {
             store: None,
-            kept: None,
+            kept_bodies: None,
             memory: Semaphore::new(0),
             max_bytes: 0,
         }
@@ -56,7 +56,7 @@ impl LargeBodies {
     ) -> Self {
         let max_bytes = u32::try_from(max_bytes).unwrap_or(u32::MAX);
         Self {
-            kept: Some(KeptBodies::new(Arc::clone(&store), parking)),
+            kept_bodies: Some(KeptBodies::new(Arc::clone(&store), parking)),
             store: Some(store),
             memory: Semaphore::new(max_bytes as usize),
             max_bytes,
@@ -108,22 +108,22 @@ impl LargeBodies {
     /// Returns whether an event has a kept body that this worker cannot copy. Records must not share one, because the first
     /// delivery deletes it.
     pub(super) fn cannot_copy(&self, event: &Event) -> bool {
-        self.kept.is_none() && event.attribute(KEPT_ATTRIBUTE).is_some()
+        self.kept_bodies.is_none() && event.attribute(KEPT_ATTRIBUTE).is_some()
     }
 
     /// Returns an event as a new backlog entry or parked event must hold it.
     pub async fn keep<'a>(&self, event: &'a Event) -> Result<Cow<'a, Event>, KeepError> {
-        match self.kept.as_ref().filter(|_| event.is_large()) {
-            Some(kept) => Box::pin(kept.keep(event)).await.map(Cow::Owned),
+        match self.kept_bodies.as_ref().filter(|_| event.is_large()) {
+            Some(kept_bodies) => Box::pin(kept_bodies.keep(event)).await.map(Cow::Owned),
             None if self.cannot_copy(event) => Err(PayloadError::NotConfigured.into()),
             None => Ok(Cow::Borrowed(event)),
         }
     }
 
     /// See [`KeptBodies::delete`].
-    pub(super) async fn delete_kept(&self, event: &Event, place: Option<(&str, &str)>) {
-        if let Some(kept) = &self.kept {
-            kept.delete(event, place).await;
+    pub(super) async fn delete_kept(&self, event: &Event, location: Option<(&str, &str)>) {
+        if let Some(kept_bodies) = &self.kept_bodies {
+            kept_bodies.delete(event, location).await;
         }
     }
 }

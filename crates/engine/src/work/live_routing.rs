@@ -94,8 +94,9 @@ impl<D: Deliver> LiveRouting<D> {
             let would_park = || {
                 !routing.has_route(tenant, source, event.kind()) || backlog.is_some_and(is_unknown)
             };
-            routing.tenant(tenant).is_none_or(|known| {
-                known.version < version || (known.mode == TenantMode::Deliver && would_park())
+            routing.tenant(tenant).is_none_or(|tenant_routing| {
+                tenant_routing.version < version
+                    || (tenant_routing.mode == TenantMode::Deliver && would_park())
             })
         });
         // An outage of the control store must not block keys. The routes with which the event was accepted then suffice to skip it.
@@ -111,7 +112,10 @@ impl<D: Deliver> LiveRouting<D> {
     /// Like [`Self::tenant_mode`], without a refresh. An event has a `version` if the API defined its tenant when it arrived.
     pub(super) fn known_mode(&self, tenant: &str, version: Option<u64>) -> Option<TenantMode> {
         let routing = self.load();
-        match routing.tenant(tenant).map(|known| known.mode) {
+        match routing
+            .tenant(tenant)
+            .map(|tenant_routing| tenant_routing.mode)
+        {
             // Without a version, the event belongs to a tenant of the file that has the name of a deleted one.
             Some(TenantMode::Discard) if version.is_none() => Some(TenantMode::Deliver),
             // The control store may have been lost. The global routes alone would leave out the tenant's destinations.
@@ -131,7 +135,7 @@ impl<D: Deliver> LiveRouting<D> {
         !routing.file_tenants.contains(tenant)
             && routing
                 .tenant(tenant)
-                .is_some_and(|known| known.mode == TenantMode::Discard)
+                .is_some_and(|tenant_routing| tenant_routing.mode == TenantMode::Discard)
     }
 
     /// Returns whether a destination belongs to a tenant whose events must wait.
@@ -159,7 +163,9 @@ impl<D: Deliver> LiveRouting<D> {
         let routing = self.load();
         // A worker that lacks the settings with which the event was accepted may lack its route.
         let has_settings = |version| match routing.tenant(tenant) {
-            Some(known) => known.version >= version && known.mode == TenantMode::Deliver,
+            Some(tenant_routing) => {
+                tenant_routing.version >= version && tenant_routing.mode == TenantMode::Deliver
+            }
             None => routing.file_tenants.contains(tenant),
         };
         done.is_empty()
@@ -185,7 +191,7 @@ impl<D: Deliver> LiveRouting<D> {
         names
             .into_iter()
             .any(guards)
-            .then(|| guard::place(sequence))
+            .then(|| guard::sequence_position(sequence))
     }
 
     /// Returns the event with its position among the events that are parked for all destinations.

@@ -47,9 +47,9 @@ impl<D: Deliver, P: Parking, H: WorkLease> KeyParker<'_, D, P, H> {
     /// Stores an event and returns `true` if its key is parked for all destinations.
     pub async fn follow(&self, event: &Event) -> Result<bool, WorkError> {
         let Self { work, lease } = *self;
-        let kept = work.store().keep_body(event, lease).await?;
+        let kept_event = work.store().keep_body(event, lease).await?;
         let key = event.group();
-        let event = &*work.routing.positioned(&kept);
+        let event = &*work.routing.positioned(&kept_event);
         if !work
             .store()
             .retry(key, lease, || work.parking.follow(event, wall_ms()))
@@ -59,7 +59,7 @@ impl<D: Deliver, P: Parking, H: WorkLease> KeyParker<'_, D, P, H> {
             return Ok(false);
         }
         failpoint::here(failpoint::AFTER_PARK);
-        let is_itself = |first: &Event| first.known_by() == event.known_by();
+        let is_itself = |first: &Event| first.idempotency_key() == event.idempotency_key();
         // After a redelivery, the event may be the one that parked the key.
         let history = &work.telemetry.history;
         let parked = ParkedView::for_all(&*work.parking);
@@ -91,8 +91,8 @@ impl<D: Deliver, P: Parking, H: WorkLease> KeyParker<'_, D, P, H> {
         done: Vec<String>,
     ) -> Result<WorkOutcome, WorkError> {
         let Self { work, lease } = *self;
-        let kept = work.store().keep_body(event, lease).await?;
-        let event = &*work.routing.positioned(&kept);
+        let kept_event = work.store().keep_body(event, lease).await?;
+        let event = &*work.routing.positioned(&kept_event);
         let store = || {
             park(
                 &*work.parking,

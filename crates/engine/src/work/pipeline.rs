@@ -6,7 +6,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use hookgate_delivery::broker::REST;
+use hookgate_delivery::broker::RETRY_DELAY;
 use hookgate_delivery::destination::Deliver;
 use hookgate_delivery::event::Event;
 use hookgate_delivery::parking::backlog::key::AddReason;
@@ -67,7 +67,7 @@ impl<D: Deliver, P: Parking, H: WorkLease + Send + 'static> Delivery<'_, D, P, H
                 Ok(progress) => progress,
                 Err(failed) => return self.park(failed, lookup.done).await,
             };
-            has_progress |= progress.is_noted;
+            has_progress |= progress.is_recorded;
             if !matches!(mode, DispatchMode::ExistingOnly) {
                 return Ok(self.complete(progress.label(), progress.done, has_progress));
             }
@@ -85,7 +85,7 @@ impl<D: Deliver, P: Parking, H: WorkLease + Send + 'static> Delivery<'_, D, P, H
         match Box::pin(serial.deliver_from_queue(event, lookup.done, self.origin())).await? {
             DeliveryResult::Done {
                 at,
-                is_noted,
+                is_recorded: is_noted,
                 is_filtered,
             } => Ok(self.complete(done_label(&at, is_filtered), at, has_progress || is_noted)),
             DeliveryResult::Dead(failed, done) => self.park(failed, done).await,
@@ -177,7 +177,7 @@ impl<D: Deliver, P: Parking, H: WorkLease + Send + 'static> Delivery<'_, D, P, H
             }
             lease
                 .over()
-                .run_until_cancelled(sleep(REST))
+                .run_until_cancelled(sleep(RETRY_DELAY))
                 .await
                 .ok_or(WorkError::Stopping)?;
         }
@@ -244,7 +244,7 @@ pub(crate) async fn record_acknowledgement<D: Deliver, P: Parking>(
     is_deleted: bool,
 ) {
     let parking = &work.parking;
-    let key = event.known_by();
+    let key = event.idempotency_key();
     let result = match &outcome {
         WorkOutcome::Parked if is_deleted => {
             let mut result = parking.acknowledged(&work.routing.positioned(event)).await;
@@ -274,7 +274,7 @@ pub(crate) async fn record_acknowledgement<D: Deliver, P: Parking>(
         && let Some(line) = work.telemetry.parking_line("progress")
     {
         tracing::warn!(
-            target: LOG_TARGET, %error, left_out = line.left_out, "an event's delivery progress could not be recorded"
+            target: LOG_TARGET, %error, left_out = line.suppressed, "an event's delivery progress could not be recorded"
         );
     }
 }

@@ -14,7 +14,7 @@ pub(crate) struct RateSchedule(Mutex<Option<Instant>>);
 
 impl RateSchedule {
     pub async fn turn(&self, rate: u32) {
-        let Some(apart) = Duration::from_secs(1).checked_div(rate) else {
+        let Some(spacing) = Duration::from_secs(1).checked_div(rate) else {
             return;
         };
         let mut next = self.0.lock().await;
@@ -22,6 +22,6 @@ impl RateSchedule {
             .filter(|next| next.elapsed() <= SLACK)
             .unwrap_or_else(Instant::now);
         sleep_until(due).await;
-        *next = Some(due + apart);
+        *next = Some(due + spacing);
     }
 }

@@ -6,7 +6,7 @@
 use std::borrow::Cow;
 use std::time::Duration;
 
-use hookgate_delivery::broker::REST;
+use hookgate_delivery::broker;
 use hookgate_delivery::event::Event;
 use hookgate_delivery::parking::backlog::Backlog;
 use hookgate_delivery::parking::backlog::store::KeyLookup;
@@ -58,13 +58,13 @@ impl<P: Parking> StoreAccess<'_, P> {
     ) -> Result<Cow<'a, Event>, WorkError> {
         loop {
             match self.large.keep(event).await {
-                Ok(kept) => return Ok(kept),
+                Ok(kept_event) => return Ok(kept_event),
                 Err(KeepError::Parking(error)) => {
                     self.back_off(event.group(), lease, error).await?;
                 }
                 Err(KeepError::Payloads(_)) => lease
                     .over()
-                    .run_until_cancelled(sleep(REST))
+                    .run_until_cancelled(sleep(broker::RETRY_DELAY))
                     .await
                     .ok_or(WorkError::Stopping)?,
             }
@@ -87,7 +87,7 @@ impl<P: Parking> StoreAccess<'_, P> {
         if let Some(line) = self.telemetry.parking_line("event") {
             tracing::error!(
                 target: LOG_TARGET,
-                %error, key, left_out = line.left_out,
+                %error, key, left_out = line.suppressed,
                 "the parking store failed: this key's events are not acknowledged until it recovers"
             );
         }
@@ -101,9 +101,14 @@ impl<P: Parking> StoreAccess<'_, P> {
     /// Reads an event's progress record, and its key's records in the backlog if the store has one.
     pub async fn look_up(&self, event: &Event) -> Result<KeyLookup, ParkingError> {
         match self.backlog {
-            Some(backlog) => backlog.store.lookup(event.group(), event.known_by()).await,
+            Some(backlog) => {
+                backlog
+                    .store
+                    .lookup(event.group(), event.idempotency_key())
+                    .await
+            }
             None => Ok(KeyLookup {
-                done: self.parking.done(event.known_by()).await?,
+                done: self.parking.done(event.idempotency_key()).await?,
                 ..KeyLookup::default()
             }),
         }

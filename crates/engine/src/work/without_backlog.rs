@@ -29,7 +29,7 @@ pub(super) enum DeliveryResult {
     Done {
         at: Vec<String>,
         /// Whether a progress record was written.
-        is_noted: bool,
+        is_recorded: bool,
         /// Whether filters have excluded any destination.
         is_filtered: bool,
     },
@@ -66,12 +66,12 @@ impl<D: Deliver, P: Parking, H: WorkLease> SerialDelivery<'_, D, P, H> {
         if is_finished(&done) {
             return Ok(DeliveryResult::Done {
                 at: done,
-                is_noted: false,
+                is_recorded: false,
                 is_filtered: false,
             });
         }
-        let whole = event.whole();
-        let received = match Received::read_unresolved(&whole) {
+        let message = event.whole();
+        let received = match Received::read_unresolved(&message) {
             Ok(received) => received,
             Err(error) => return Ok(DeliveryResult::Dead(unattempted(error.to_string()), done)),
         };
@@ -87,7 +87,7 @@ impl<D: Deliver, P: Parking, H: WorkLease> SerialDelivery<'_, D, P, H> {
             while let Some(name) = pending.pop() {
                 let selection = Selection {
                     name: &name,
-                    message: &whole,
+                    message: &message,
                     version,
                     history: None,
                     cache: &cache,
@@ -135,7 +135,7 @@ impl<D: Deliver, P: Parking, H: WorkLease> SerialDelivery<'_, D, P, H> {
             }
             return Ok(DeliveryResult::Done {
                 at: done,
-                is_noted,
+                is_recorded: is_noted,
                 is_filtered,
             });
         }
@@ -157,7 +157,7 @@ impl<D: Deliver, P: Parking, H: WorkLease> SerialDelivery<'_, D, P, H> {
             "for its turn at this destination",
         );
         history.flush().await;
-        let write = || self.work.parking.progress(event.known_by(), done);
+        let write = || self.work.parking.progress(event.idempotency_key(), done);
         self.work
             .store()
             .retry(event.group(), self.lease, write)

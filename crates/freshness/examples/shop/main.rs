@@ -58,12 +58,15 @@ impl TryFrom<String> for Customer {
 }
 
 impl Shop {
-    /// Commits a payment and returns its token. `effect` is the idempotency key: a payment is recorded once per key.
-    async fn pay(&self, payment: &Payment, effect: Option<&str>) -> anyhow::Result<Token> {
+    /// Commits a payment and returns its token. `idempotency_key` is the idempotency key: a payment is recorded once per key.
+    async fn pay(&self, payment: &Payment, idempotency_key: Option<&str>) -> anyhow::Result<Token> {
         let mut client = self.replicas.primary().get().await?;
         let transaction = client.transaction().await?;
         transaction
-            .execute(PAY, &[&payment.customer.0, &payment.amount, &effect])
+            .execute(
+                PAY,
+                &[&payment.customer.0, &payment.amount, &idempotency_key],
+            )
             .await?;
         transaction.commit().await?;
         // The payment is committed even if no token is available. An error page would make the customer pay again.
@@ -104,7 +107,7 @@ async fn hook(
     headers: HeaderMap,
     body: Bytes,
 ) -> Result<Response, Failure> {
-    let Some(effect) = shop.hook_secret.verified_id(&headers, &body) else {
+    let Some(idempotency_key) = shop.hook_secret.verified_id(&headers, &body) else {
         return Ok((
             StatusCode::UNAUTHORIZED,
             "the request must be signed with HOOK_SECRET",
@@ -121,7 +124,7 @@ async fn hook(
                 .into_response());
         }
     };
-    let token = shop.pay(&payment, Some(effect)).await?;
+    let token = shop.pay(&payment, Some(idempotency_key)).await?;
     shop.last_writes
         .remember(&payment.customer.0, token)
         .await?;
@@ -175,8 +178,8 @@ impl<E: Into<anyhow::Error>> From<E> for Failure {
 
 impl IntoResponse for Failure {
     fn into_response(self) -> Response {
-        let seconds = if let Some(refusal) = self.0.downcast_ref::<ComeAgain>() {
-            refusal.retry_after.as_secs()
+        let seconds = if let Some(error) = self.0.downcast_ref::<ComeAgain>() {
+            error.retry_after.as_secs()
         } else {
             tracing::error!("a request failed: {:#}", self.0);
             5
@@ -184,7 +187,7 @@ impl IntoResponse for Failure {
         (
             StatusCode::SERVICE_UNAVAILABLE,
             [(RETRY_AFTER, seconds)],
-            Html(page::come_again()),
+            Html(page::retry_later()),
         )
             .into_response()
     }

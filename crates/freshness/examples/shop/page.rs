@@ -7,7 +7,7 @@ button { font: inherit; padding: .5rem 1.5rem }";
 /// Renders a customer's account page, including the name of the server that `paid` was read from.
 pub fn account(customer: &str, paid: i64, server: &str, is_naive: bool) -> String {
     let customer = customer.replace('&', "&amp;").replace('<', "&lt;");
-    let way = if is_naive {
+    let read_path = if is_naive {
         "without a token, so a new payment may appear late. <a href=\"?\">Read with tokens</a>"
     } else {
         "with the token of the last payment, if there is one. <a href=\"?naive\">Read without tokens</a>"
@@ -15,12 +15,12 @@ pub fn account(customer: &str, paid: i64, server: &str, is_naive: bool) -> Strin
     document(&format!(
         "<h1>{customer} has paid <b>{paid}</b></h1>
 <form method=\"post\"><button>Pay 10</button></form>
-<p>Read from the <b>{server}</b> {way}</p>"
+<p>Read from the <b>{server}</b> {read_path}</p>"
     ))
 }
 
 /// Renders the page for a 503 response.
-pub fn come_again() -> String {
+pub fn retry_later() -> String {
     document("<h1>The shop is busy</h1>\n<p><a href=\"\">Try again</a> in a moment.</p>")
 }
 

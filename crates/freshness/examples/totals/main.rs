@@ -36,14 +36,14 @@ async fn main() -> anyhow::Result<()> {
     reason = "a command-line program that prints its results"
 )]
 async fn show(
-    how: &str,
+    label: &str,
     read: impl Future<Output = anyhow::Result<Reading<i64>>>,
 ) -> anyhow::Result<()> {
-    let begun = Instant::now();
+    let started = Instant::now();
     let page = match read.await? {
         Reading::Fresh(total) => format!("ann has paid {}", total.view),
         Reading::Behind(total) => format!("ann has paid {}; more is on its way", total.view),
     };
-    println!("{how}: {page} ({} ms)", begun.elapsed().as_millis());
+    println!("{label}: {page} ({} ms)", started.elapsed().as_millis());
     Ok(())
 }

@@ -23,7 +23,7 @@ fn written(timeline: u32, lsn: u64) -> PrimaryPosition {
     }
 }
 
-fn silence<T>() -> Result<T, Trouble> {
+fn no_response<T>() -> Result<T, Trouble> {
     Err(Trouble::Unreachable("silent".into()))
 }
 
@@ -36,21 +36,23 @@ impl Pair {
         )
     }
 
-    fn answer<T>(&self, millisecond: u64, found: Result<T, Trouble>) -> PollResult<T> {
+    fn poll_result<T>(&self, millisecond: u64, found: Result<T, Trouble>) -> PollResult<T> {
         let at = self.1 + Duration::from_millis(millisecond);
         PollResult {
             found,
-            asked: at,
+            polled_at: at,
             answered: at,
         }
     }
 
     fn primary(&mut self, millisecond: u64, found: Result<PrimaryPosition, Trouble>) {
-        self.0.primary_answered(self.answer(millisecond, found));
+        self.0
+            .primary_answered(self.poll_result(millisecond, found));
     }
 
     fn replica(&mut self, millisecond: u64, found: Result<Position, Trouble>) -> Option<Trouble> {
-        self.0.replica_answered(0, self.answer(millisecond, found));
+        self.0
+            .replica_answered(0, self.poll_result(millisecond, found));
         let view = self.0.view();
         assert_eq!(view.pool.is_empty(), view.replicas[0].trouble.is_some());
         view.replicas[0].trouble.clone()
@@ -65,7 +67,7 @@ fn a_replica_of_unknown_lag_takes_no_reads() {
         Some(Trouble::CatchingUp)
     );
     assert_eq!(pair.replica(2, Ok(position(1, 100))), None);
-    assert!(pair.replica(3, silence()).is_some());
+    assert!(pair.replica(3, no_response()).is_some());
     pair.primary(4, Ok(written(1, 100)));
     assert_eq!(
         pair.replica(5, Ok(position(1, 20))),
@@ -75,7 +77,7 @@ fn a_replica_of_unknown_lag_takes_no_reads() {
 }
 
 #[test]
-fn a_replica_leaves_past_the_bound_and_returns_after_keeping_up_for_a_second() {
+fn a_replica_is_excluded_above_max_lag_and_returns_after_keeping_up_for_a_second() {
     let mut pair = Pair::new();
     let lagging = Some(Trouble::Lagging(MAX_LAG));
     assert_eq!(pair.replica(60_000, Ok(position(1, 100))), None);
@@ -87,18 +89,18 @@ fn a_replica_leaves_past_the_bound_and_returns_after_keeping_up_for_a_second() {
 }
 
 #[test]
-fn a_replica_outlives_its_primary_also_where_it_was_silent_for_a_moment() {
+fn a_replica_stays_usable_without_its_primary_even_after_a_brief_outage() {
     let mut pair = Pair::new();
     assert_eq!(pair.replica(1, Ok(position(1, 100))), None);
-    pair.primary(2, silence());
+    pair.primary(2, no_response());
     assert_eq!(pair.replica(60_000, Ok(position(1, 100))), None);
-    assert!(pair.replica(60_001, silence()).is_some());
-    pair.primary(60_002, silence());
+    assert!(pair.replica(60_001, no_response()).is_some());
+    pair.primary(60_002, no_response());
     assert_eq!(pair.replica(60_002, Ok(position(1, 100))), None);
 }
 
 #[test]
-fn what_a_failover_has_lost_is_no_lag() {
+fn writes_lost_in_a_failover_do_not_count_as_lag() {
     let mut pair = Pair::new();
     pair.primary(1, Ok(written(1, 900)));
     pair.primary(2, Ok(written(2, 150)));

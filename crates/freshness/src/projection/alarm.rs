@@ -20,7 +20,7 @@ pub(super) struct Alarm {
     late: Gauge,
     failures: Failures,
     /// The last lag that the model reported, and the time of that report.
-    known: (Duration, Instant),
+    last_measurement: (Duration, Instant),
 }
 
 impl Alarm {
@@ -31,30 +31,34 @@ impl Alarm {
             lag: series.lag.clone(),
             late: series.late.clone(),
             failures: series.failed_polls(),
-            known: (Duration::ZERO, Instant::now()),
+            last_measurement: (Duration::ZERO, Instant::now()),
         }
     }
 
     pub async fn follow<M: Model>(mut self, model: Arc<M>) {
         loop {
-            let answer = self.ask(Arc::clone(&model)).await;
+            let result = self.query_lag(Arc::clone(&model)).await;
             let now = Instant::now();
-            self.known = answer.map_or(self.known, |lag| (lag, now));
-            self.publish(self.known.0.saturating_add(now - self.known.1));
+            self.last_measurement = result.map_or(self.last_measurement, |lag| (lag, now));
+            self.publish(
+                self.last_measurement
+                    .0
+                    .saturating_add(now - self.last_measurement.1),
+            );
             sleep(self.settings.poll_interval).await;
         }
     }
 
     /// Queries the lag in a separate task, so that a panic in the model does not stop the polling.
-    async fn ask<M: Model>(&self, model: Arc<M>) -> Option<Duration> {
-        let mut question = JoinSet::new();
+    async fn query_lag<M: Model>(&self, model: Arc<M>) -> Option<Duration> {
+        let mut query_task = JoinSet::new();
         let limit = self.settings.timeout;
-        question.spawn(async move { timeout(limit, model.lag()).await });
-        match question.join_next().await? {
+        query_task.spawn(async move { timeout(limit, model.lag()).await });
+        match query_task.join_next().await? {
             Ok(Ok(Ok(lag))) => return Some(lag),
-            Ok(Ok(Err(error))) => self.failures.note(error),
+            Ok(Ok(Err(error))) => self.failures.record(error),
             Ok(Err(_)) => self.failures.note_silence(limit),
-            Err(panic) => self.failures.note(panic),
+            Err(panic) => self.failures.record(panic),
         }
         None
     }

@@ -18,9 +18,9 @@ use crate::metrics::is_label;
 use crate::pool::DriverError;
 
 /// The minimum interval between two log messages about failures of the same model method.
-const QUIET: Duration = Duration::from_mins(1);
+const LOG_INTERVAL: Duration = Duration::from_mins(1);
 
-/// The outcome of a read. The variants must be in the same order as their labels in [`WAYS`].
+/// The outcome of a read. The variants must be in the same order as their labels in [`READ_PATHS`].
 #[derive(Clone, Copy)]
 pub(super) enum ProjectionReadPath {
     Projection,
@@ -29,7 +29,7 @@ pub(super) enum ProjectionReadPath {
     Behind,
 }
 
-const WAYS: [&str; 4] = ["projection", "after-wait", "merged", "behind"];
+const READ_PATHS: [&str; 4] = ["projection", "after-wait", "merged", "behind"];
 
 type Labels<const N: usize> = [(&'static str, &'static str); N];
 
@@ -58,12 +58,15 @@ impl Metrics {
 
     /// Creates the time series for a projection. Returns `None` if `name` is already in use or is not a valid label
     /// value.
-    pub(super) fn of(&self, name: &'static str) -> Option<Series> {
+    pub(super) fn series_for(&self, name: &'static str) -> Option<Series> {
         let label = ("projection", name);
         (is_label(name) && self.late.get(&[label]).is_none()).then(|| Series {
             name,
-            reads: WAYS.map(|way| self.reads.get_or_create_owned(&[label, ("result", way)])),
-            failed_looks: self.failures(name, "projected"),
+            reads: READ_PATHS.map(|read_path| {
+                self.reads
+                    .get_or_create_owned(&[label, ("result", read_path)])
+            }),
+            failed_checks: self.failures(name, "projected"),
             failed_merges: self.failures(name, "merged"),
             lag: self.lag.get_or_create_owned(&[label]),
             late: self.late.get_or_create_owned(&[label]),
@@ -85,8 +88,8 @@ impl Metrics {
 /// The time series of one projection. Dropping this value removes its gauges, which would otherwise go stale.
 pub(super) struct Series {
     pub name: &'static str,
-    reads: [Counter; WAYS.len()],
-    pub failed_looks: Failures,
+    reads: [Counter; READ_PATHS.len()],
+    pub failed_checks: Failures,
     pub failed_merges: Failures,
     pub lag: Seconds,
     pub late: Gauge,
@@ -94,8 +97,8 @@ pub(super) struct Series {
 }
 
 impl Series {
-    pub fn read(&self, way: ProjectionReadPath) {
-        self.reads[way as usize].inc();
+    pub fn read(&self, read_path: ProjectionReadPath) {
+        self.reads[read_path as usize].inc();
     }
 
     pub fn failed_polls(&self) -> Failures {
@@ -120,10 +123,10 @@ pub(super) struct Failures {
 }
 
 impl Failures {
-    pub fn note(&self, error: impl Into<DriverError>) {
+    pub fn record(&self, error: impl Into<DriverError>) {
         self.count.inc();
         let mut logged = self.logged.lock().unwrap_or_else(PoisonError::into_inner);
-        if logged.is_some_and(|at| at.elapsed() < QUIET) {
+        if logged.is_some_and(|at| at.elapsed() < LOG_INTERVAL) {
             return;
         }
         *logged = Some(Instant::now());
@@ -136,6 +139,6 @@ impl Failures {
     }
 
     pub fn note_silence(&self, limit: Duration) {
-        self.note(format!("no response within {limit:?}"));
+        self.record(format!("no response within {limit:?}"));
     }
 }

@@ -5,10 +5,10 @@
 use std::time::Duration;
 
 use crate::error::StartError;
-use crate::settings::within;
+use crate::settings::check_range;
 
 /// The upper limit for `max_wait`. A longer wait would only hide the fact that a projection is too slow.
-const LONGEST_WAIT: Duration = Duration::from_millis(500);
+const MAX_WAIT: Duration = Duration::from_millis(500);
 
 /// The settings of a [`Projection`](super::Projection). Start from [`Settings::default`] and change individual fields.
 #[derive(Debug, Clone, PartialEq)]
@@ -32,7 +32,7 @@ pub struct Settings {
 impl Default for Settings {
     fn default() -> Self {
         Self {
-            max_wait: LONGEST_WAIT,
+            max_wait: MAX_WAIT,
             max_lag: Duration::from_mins(1),
             poll_interval: Duration::from_secs(1),
             timeout: Duration::from_secs(1),
@@ -46,10 +46,10 @@ impl Settings {
     pub(super) fn check(&self) -> Result<(), StartError> {
         let millisecond = Duration::from_millis(1);
         let minute = Duration::from_mins(1);
-        within("max_wait", self.max_wait, Duration::ZERO, LONGEST_WAIT)?;
-        within("max_lag", self.max_lag, millisecond, 60 * minute)?;
-        within("poll_interval", self.poll_interval, millisecond, minute)?;
-        within("timeout", self.timeout, millisecond, minute)?;
-        within("merge_share", self.merge_share, 0.0, 1.0)
+        check_range("max_wait", self.max_wait, Duration::ZERO, MAX_WAIT)?;
+        check_range("max_lag", self.max_lag, millisecond, 60 * minute)?;
+        check_range("poll_interval", self.poll_interval, millisecond, minute)?;
+        check_range("timeout", self.timeout, millisecond, minute)?;
+        check_range("merge_share", self.merge_share, 0.0, 1.0)
     }
 }

@@ -9,22 +9,22 @@ use tokio::time::sleep;
 
 use super::*;
 
-/// One scripted result of the mock model. The number in `Is` is a version or a lag in seconds.
+/// One scripted result of the mock model. The number in `Version` is a version or a lag in seconds.
 #[derive(Clone, Copy)]
 enum Step {
-    Is(u32),
+    Version(u32),
     Fails,
     Hangs,
     Panics,
 }
 
-use Step::{Fails, Hangs, Is, Panics};
+use Step::{Fails, Hangs, Panics, Version};
 
 /// The scripted results of one model method. The last result repeats indefinitely.
 struct Script(Mutex<(VecDeque<Step>, usize)>);
 
 impl Script {
-    fn of(steps: &[Step]) -> Self {
+    fn from_steps(steps: &[Step]) -> Self {
         Self(Mutex::new((steps.iter().copied().collect(), 0)))
     }
 
@@ -41,7 +41,7 @@ impl Script {
             step
         };
         match step {
-            Is(number) => Ok(number),
+            Version(number) => Ok(number),
             Fails => Err("the store is away"),
             Hangs => std::future::pending().await,
             Panics => panic!("a fault of the model"),
@@ -84,12 +84,12 @@ fn fresh(version: u32) -> Reading<()> {
     Reading::Fresh(at(version))
 }
 
-fn behind(version: u32) -> Reading<()> {
+fn stale_reading(version: u32) -> Reading<()> {
     Reading::Behind(at(version))
 }
 
 fn model(projected: &[Step], merged: &[Step], lag: &[Step]) -> Scripted {
-    let [projected, merged, lag] = [projected, merged, lag].map(Script::of);
+    let [projected, merged, lag] = [projected, merged, lag].map(Script::from_steps);
     Scripted {
         projected,
         merged,
@@ -98,7 +98,7 @@ fn model(projected: &[Step], merged: &[Step], lag: &[Step]) -> Scripted {
 }
 
 fn quiet() -> Scripted {
-    model(&[Is(0)], &[Is(0)], &[Is(0)])
+    model(&[Version(0)], &[Version(0)], &[Version(0)])
 }
 
 fn start(model: Scripted) -> (Projection<Scripted>, Metrics) {
@@ -116,7 +116,7 @@ fn scrape(metrics: &Metrics) -> String {
 }
 
 /// Returns the nonzero metric series, without their prefix and the projection's name.
-fn raised(metrics: &Metrics) -> String {
+fn alarm_state(metrics: &Metrics) -> String {
     let text = scrape(metrics).replace("projection=\"p\"", "");
     let series = text.lines().filter_map(|line| {
         let series = line.strip_prefix("hookgate_projection_")?;
@@ -131,70 +131,112 @@ fn raised(metrics: &Metrics) -> String {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_wait_ends_with_the_version_and_never_after_500_ms() {
+async fn a_wait_ends_when_the_version_arrives_or_within_500_ms() {
     let failed = "reads result=after-wait 1, failures call=projected 1";
-    for (looks, expected, ms, calls, counted) in [
-        (&[Is(5)][..], fresh(5), 0, 1, "reads result=projection 1"),
-        (&[Is(6)], fresh(6), 0, 1, "reads result=projection 1"),
+    for (read_steps, expected, ms, calls, counted) in [
         (
-            &[Is(4), Is(5)],
+            &[Version(5)][..],
+            fresh(5),
+            0,
+            1,
+            "reads result=projection 1",
+        ),
+        (&[Version(6)], fresh(6), 0, 1, "reads result=projection 1"),
+        (
+            &[Version(4), Version(5)],
             fresh(5),
             10,
             2,
             "reads result=after-wait 1",
         ),
-        (&[Is(3), Fails, Is(5)], fresh(5), 30, 3, failed),
-        (&[Is(4)], behind(4), 450, 8, "reads result=behind 1"),
+        (&[Version(3), Fails, Version(5)], fresh(5), 30, 3, failed),
         (
-            &[Is(3), Is(4), Is(2)],
-            behind(4),
+            &[Version(4)],
+            stale_reading(4),
             450,
             8,
             "reads result=behind 1",
         ),
-        (&[Is(4), Hangs], behind(4), 500, 2, "reads result=behind 1"),
+        (
+            &[Version(3), Version(4), Version(2)],
+            stale_reading(4),
+            450,
+            8,
+            "reads result=behind 1",
+        ),
+        (
+            &[Version(4), Hangs],
+            stale_reading(4),
+            500,
+            2,
+            "reads result=behind 1",
+        ),
     ] {
-        let (projection, metrics) = start(model(looks, &[Is(9)], &[Is(0)]));
-        let begun = Instant::now();
+        let (projection, metrics) = start(model(read_steps, &[Version(9)], &[Version(0)]));
+        let started = Instant::now();
         assert_eq!(projection.read_or_wait(&(), 5).await, Ok(expected));
         let Scripted {
             projected, merged, ..
         } = projection.model();
         assert_eq!(
             (
-                begun.elapsed().as_millis(),
+                started.elapsed().as_millis(),
                 projected.calls(),
                 merged.calls()
             ),
             (ms, calls, 0)
         );
-        assert_eq!(raised(&metrics), counted);
+        assert_eq!(alarm_state(&metrics), counted);
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_merge_is_at_once_and_one_that_fails_leaves_the_rest_of_the_wait() {
+async fn a_merge_is_immediate_and_a_failed_merge_falls_back_to_waiting() {
     let after_wait = "reads result=after-wait 1, failures call=merged 1";
-    let in_vain = "reads result=behind 1, failures call=merged 1";
-    for (looks, merge, expected, ms, counted) in [
+    let failed_merge_metrics = "reads result=behind 1, failures call=merged 1";
+    for (read_steps, merge, expected, ms, counted) in [
         (
-            &[Is(5)][..],
+            &[Version(5)][..],
             Panics,
             fresh(5),
             0,
             "reads result=projection 1",
         ),
-        (&[Is(1)], Is(5), fresh(5), 0, "reads result=merged 1"),
-        (&[Is(1)], Is(4), behind(4), 0, "reads result=behind 1"),
-        (&[Is(1), Is(5)], Fails, fresh(5), 10, after_wait),
-        (&[Is(1)], Fails, behind(1), 450, in_vain),
-        (&[Is(1), Panics], Hangs, behind(1), 1000, in_vain),
+        (
+            &[Version(1)],
+            Version(5),
+            fresh(5),
+            0,
+            "reads result=merged 1",
+        ),
+        (
+            &[Version(1)],
+            Version(4),
+            stale_reading(4),
+            0,
+            "reads result=behind 1",
+        ),
+        (&[Version(1), Version(5)], Fails, fresh(5), 10, after_wait),
+        (
+            &[Version(1)],
+            Fails,
+            stale_reading(1),
+            450,
+            failed_merge_metrics,
+        ),
+        (
+            &[Version(1), Panics],
+            Hangs,
+            stale_reading(1),
+            1000,
+            failed_merge_metrics,
+        ),
     ] {
-        let (projection, metrics) = start(model(looks, &[merge], &[Is(0)]));
-        let begun = Instant::now();
+        let (projection, metrics) = start(model(read_steps, &[merge], &[Version(0)]));
+        let started = Instant::now();
         assert_eq!(projection.read_or_merge(&(), 5).await, Ok(expected));
         assert_eq!(
-            (begun.elapsed().as_millis(), &*raised(&metrics)),
+            (started.elapsed().as_millis(), &*alarm_state(&metrics)),
             (ms, counted)
         );
     }
@@ -202,7 +244,7 @@ async fn a_merge_is_at_once_and_one_that_fails_leaves_the_rest_of_the_wait() {
 
 #[tokio::test(start_paused = true)]
 async fn a_projection_that_cannot_be_read_is_an_error_and_no_load_for_the_write_model() {
-    let (projection, _) = start(model(&[Fails], &[Panics], &[Is(0)]));
+    let (projection, _) = start(model(&[Fails], &[Panics], &[Version(0)]));
     assert_eq!(
         projection.read_or_wait(&(), 5).await,
         Err("the store is away")
@@ -222,14 +264,21 @@ async fn forged_versions_get_no_more_merges_than_their_share() {
     };
     let projection = Projection::start("p", quiet(), settings, &Metrics::default()).unwrap();
     for _ in 0..10_001 {
-        assert_eq!(projection.read_or_merge(&(), i64::MAX).await, Ok(behind(0)));
+        assert_eq!(
+            projection.read_or_merge(&(), i64::MAX).await,
+            Ok(stale_reading(0))
+        );
     }
     assert_eq!(projection.model().merged.calls(), 100 + 2500);
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_alarm_is_raised_past_a_minute_without_a_read_and_ends_by_itself() {
-    let (projection, metrics) = start(model(&[Is(0)], &[Is(0)], &[Is(60), Is(180), Is(0)]));
+async fn the_alarm_is_raised_after_a_minute_without_needing_a_read_and_clears_itself() {
+    let (projection, metrics) = start(model(
+        &[Version(0)],
+        &[Version(0)],
+        &[Version(60), Version(180), Version(0)],
+    ));
     sleep(Duration::from_millis(500)).await;
     for (late_by, series) in [
         (None, "lag_seconds 60.0"),
@@ -237,7 +286,7 @@ async fn the_alarm_is_raised_past_a_minute_without_a_read_and_ends_by_itself() {
         (None, ""),
     ] {
         assert_eq!(
-            (projection.late_by(), &*raised(&metrics)),
+            (projection.late_by(), &*alarm_state(&metrics)),
             (late_by, series)
         );
         sleep(Duration::from_secs(1)).await;
@@ -245,14 +294,14 @@ async fn the_alarm_is_raised_past_a_minute_without_a_read_and_ends_by_itself() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_lag_that_cannot_be_had_grows_until_it_raises_the_alarm() {
+async fn an_unmeasurable_lag_grows_until_it_raises_the_alarm() {
     for broken in [Fails, Hangs, Panics] {
-        for (steps, due) in [(&[broken][..], 60), (&[Is(50), broken], 10)] {
-            let (projection, metrics) = start(model(&[Is(0)], &[Is(0)], steps));
+        for (steps, due) in [(&[broken][..], 60), (&[Version(50), broken], 10)] {
+            let (projection, metrics) = start(model(&[Version(0)], &[Version(0)], steps));
             sleep(Duration::from_secs(due - 1)).await;
             assert_eq!(projection.late_by(), None);
             sleep(Duration::from_secs(4)).await;
-            let series = raised(&metrics);
+            let series = alarm_state(&metrics);
             assert!(projection.late_by().is_some(), "{series}");
             assert!(series.starts_with("failures call=lag") && series.ends_with("late 1"));
         }
@@ -260,7 +309,7 @@ async fn a_lag_that_cannot_be_had_grows_until_it_raises_the_alarm() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn projections_share_their_metrics_by_name_and_take_gauges_and_polls_with_them() {
+async fn projections_share_metrics_by_name_and_remove_gauges_and_polls_on_drop() {
     let (first, metrics) = start(quiet());
     let named = |name| Projection::start(name, quiet(), Settings::default(), &metrics);
     for name in ["p", "", "a\"b"] {
@@ -296,19 +345,19 @@ async fn projections_share_their_metrics_by_name_and_take_gauges_and_polls_with_
 }
 
 #[test]
-fn a_setting_out_of_its_range_is_refused_with_the_range() {
-    let refusal = |change: fn(&mut Settings)| {
+fn a_setting_out_of_its_range_is_rejected_with_the_range() {
+    let error_for = |change: fn(&mut Settings)| {
         let mut settings = Settings::default();
         change(&mut settings);
         let started = Projection::start("p", quiet(), settings, &Metrics::default());
         started.unwrap_err().to_string()
     };
     let refusals = [
-        refusal(|settings| settings.max_wait = Duration::from_millis(501)),
-        refusal(|settings| settings.max_lag = Duration::from_hours(2)),
-        refusal(|settings| settings.poll_interval = Duration::ZERO),
-        refusal(|settings| settings.timeout = Duration::from_secs(61)),
-        refusal(|settings| settings.merge_share = 10.0),
+        error_for(|settings| settings.max_wait = Duration::from_millis(501)),
+        error_for(|settings| settings.max_lag = Duration::from_hours(2)),
+        error_for(|settings| settings.poll_interval = Duration::ZERO),
+        error_for(|settings| settings.timeout = Duration::from_secs(61)),
+        error_for(|settings| settings.merge_share = 10.0),
     ];
     let expected = [
         "`max_wait` is 501ms\nhint: choose a value from 0ns to 500ms",
@@ -321,7 +370,7 @@ fn a_setting_out_of_its_range_is_refused_with_the_range() {
 }
 
 #[test]
-fn a_version_is_read_as_it_travels_and_what_is_no_number_is_the_highest() {
+fn a_version_is_parsed_from_text_and_a_non_number_counts_as_the_highest() {
     let texts = ["7", " 7\r\n", "\"7\"", "007", "", " "];
     assert_eq!(texts.map(min_version), [7, 7, 7, 7, 0, 0]);
     for text in [&b"undefined"[..], b"7.5", b"9223372036854775808", b"\xff"] {

@@ -5,9 +5,9 @@ use hookgate_freshness::{Doubt, Replicas, Token};
 use crate::world::*;
 
 #[tokio::test]
-async fn a_token_that_is_cut_forged_or_of_another_cluster_reads_the_primary() {
-    let ((primary, replica), stranger) = (pair("").await, primary("").await);
-    let service = Service::of(&primary, &[&replica], settings(|_| {})).await;
+async fn a_truncated_forged_or_foreign_token_reads_from_the_primary() {
+    let ((primary, replica), other_cluster) = (pair("").await, primary("").await);
+    let service = Service::for_servers(&primary, &[&replica], settings(|_| {})).await;
     let (_, old) = service.write(1).await;
     pause(&replica).await;
     let old = old.to_string();
@@ -26,7 +26,7 @@ async fn a_token_that_is_cut_forged_or_of_another_cluster_reads_the_primary() {
         .token(&mut other.primary().get().await.unwrap())
         .await
         .unwrap();
-    let (_, foreign) = Service::of(&stranger, &[], settings(|_| {}))
+    let (_, foreign) = Service::for_servers(&other_cluster, &[], settings(|_| {}))
         .await
         .write(7)
         .await;
@@ -58,10 +58,10 @@ async fn a_token_that_is_cut_forged_or_of_another_cluster_reads_the_primary() {
 }
 
 #[tokio::test]
-async fn a_flood_of_bad_tokens_is_not_refused_and_leaves_the_primary_to_the_writers() {
+async fn a_flood_of_bad_tokens_is_not_rejected_and_leaves_the_primary_to_the_writers() {
     let (primary, replica) = pair("").await;
     let none_earned = settings(|s| (s.primary_share, s.primary_rate) = (0.0, 0));
-    let service = Service::of(&primary, &[&replica], none_earned).await;
+    let service = Service::for_servers(&primary, &[&replica], none_earned).await;
     pause(&replica).await;
     let mut at_primary = 0;
     for _ in 0..10_000 {

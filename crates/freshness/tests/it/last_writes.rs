@@ -27,7 +27,7 @@ async fn last_writes(redis: &Redis) -> LastWrites<ConnectionManager> {
 async fn another_device_sees_the_write_and_while_redis_is_silent_reads_the_primary() {
     let (primary, replica) = pair("").await;
     let redis = Redis::start(&[]).unwrap();
-    let service = Service::of(&primary, &[&replica], settings(|_| {})).await;
+    let service = Service::for_servers(&primary, &[&replica], settings(|_| {})).await;
     let mut last_writes = last_writes(&redis).await;
     pause(&replica).await;
     last_writes
@@ -35,7 +35,7 @@ async fn another_device_sees_the_write_and_while_redis_is_silent_reads_the_prima
         .await
         .unwrap();
     let ttl: u32 = redis
-        .tell(&["TTL", "last_write:ann"])
+        .execute(&["TTL", "last_write:ann"])
         .unwrap()
         .parse()
         .unwrap();
@@ -46,14 +46,14 @@ async fn another_device_sees_the_write_and_while_redis_is_silent_reads_the_prima
 
     redis.signal(Signal::STOP).unwrap();
     last_writes.timeout = Duration::from_millis(100);
-    let refusal = last_writes
+    let error = last_writes
         .remember("ann", token)
         .await
         .unwrap_err()
         .to_string();
     assert!(
-        refusal.contains("Redis did not respond within 100ms"),
-        "{refusal}"
+        error.contains("Redis did not respond within 100ms"),
+        "{error}"
     );
     let unrecalled = last_writes.recall("ann").await.unwrap();
     assert_eq!(
@@ -70,7 +70,7 @@ async fn another_device_sees_the_write_and_while_redis_is_silent_reads_the_prima
 }
 
 #[tokio::test]
-async fn of_two_tokens_the_later_stays_in_either_order_and_any_other_text_gives_way() {
+async fn the_later_token_wins_in_either_order_and_replaces_invalid_text() {
     let redis = Redis::start(&[]).unwrap();
     let last_writes = last_writes(&redis).await;
     let token = |cluster: u64, timeline: u32, lsn: u64| {
@@ -80,7 +80,7 @@ async fn of_two_tokens_the_later_stays_in_either_order_and_any_other_text_gives_
         ))
     };
     let kept = async |first: Token, second: Token| {
-        redis.tell(&["FLUSHALL"]).unwrap();
+        redis.execute(&["FLUSHALL"]).unwrap();
         last_writes.remember("ann", first).await.unwrap();
         last_writes.remember("ann", second).await.unwrap();
         last_writes.recall("ann").await.unwrap()
@@ -101,7 +101,7 @@ async fn of_two_tokens_the_later_stays_in_either_order_and_any_other_text_gives_
     assert_eq!(kept(Token::UNKNOWN, small).await, small);
     assert_eq!(kept(small, Token::UNKNOWN).await, Token::UNKNOWN);
     redis
-        .tell(&[
+        .execute(&[
             "SET",
             "last_write:ann",
             &small.to_string().replace("00000001", "zzzzzzzz"),

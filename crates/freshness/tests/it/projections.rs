@@ -14,13 +14,13 @@ use hookgate_freshness::projection::{
 };
 use tokio::time::sleep;
 
-use crate::world::{DEADLINE, ask, keep_log, logged, pool, until};
+use crate::world::{DEADLINE, keep_log, logged, pool, run_sql, until};
 use model::{TABLES, Totals};
 
 async fn start() -> (Postgres, Projection<Totals>) {
     keep_log();
     let server = Postgres::start("", &[]).expect("a server");
-    ask(&server, TABLES).await;
+    run_sql(&server, TABLES).await;
     let mut settings = Settings::default();
     settings.poll_interval = Duration::from_millis(100);
     (settings.timeout, settings.merge_share) = (DEADLINE, 1.0);
@@ -30,13 +30,13 @@ async fn start() -> (Postgres, Projection<Totals>) {
 }
 
 /// Returns the expected total after `version` payments of 10 each.
-fn after(version: i64) -> Versioned<i64> {
+fn total_at_version(version: i64) -> Versioned<i64> {
     let view = 10 * version;
     Versioned { view, version }
 }
 
 #[tokio::test]
-async fn of_ten_thousand_merged_reads_that_race_with_the_projector_none_is_stale_or_wrong() {
+async fn ten_thousand_merged_reads_racing_the_projector_are_never_stale_or_wrong() {
     let (_server, totals) = start().await;
     let model = totals.model();
     let user = async |user: u32| {
@@ -49,7 +49,7 @@ async fn of_ten_thousand_merged_reads_that_race_with_the_projector_none_is_stale
             }
             let (plain, seen) =
                 tokio::join!(model.projected(&name), totals.read_or_merge(&name, version));
-            assert_eq!(seen.unwrap(), Reading::Fresh(after(version)));
+            assert_eq!(seen.unwrap(), Reading::Fresh(total_at_version(version)));
             naive += usize::from(plain.unwrap().version < version);
         }
         naive
@@ -69,7 +69,7 @@ async fn of_ten_thousand_merged_reads_that_race_with_the_projector_none_is_stale
 }
 
 #[tokio::test]
-async fn a_merge_takes_each_of_its_own_users_payments_once_though_the_projector_went_on() {
+async fn a_merge_counts_each_of_the_users_payments_once_while_the_projector_advances() {
     let (_server, totals) = start().await;
     let model = totals.model();
     model.pay("ann", 10).await.unwrap();
@@ -78,21 +78,24 @@ async fn a_merge_takes_each_of_its_own_users_payments_once_though_the_projector_
     join_all(["ann", "ben", "ann", "ben", "ben"].map(|name| model.pay(name, 10))).await;
     model.project().await.unwrap();
     model.pay("ann", 10).await.unwrap();
-    assert_eq!(model.merged("ann", &seen).await.unwrap(), after(4));
-    assert_eq!(model.projected("ann").await.unwrap(), after(3));
+    assert_eq!(
+        model.merged("ann", &seen).await.unwrap(),
+        total_at_version(4)
+    );
+    assert_eq!(model.projected("ann").await.unwrap(), total_at_version(3));
 }
 
 #[tokio::test]
-async fn a_bad_version_shows_all_that_was_written_and_a_broken_write_model_the_projection() {
+async fn a_bad_version_shows_all_writes_and_a_broken_write_model_falls_back_to_the_projection() {
     let (server, totals) = start().await;
     totals.model().pay("ann", 10).await.unwrap();
     for bad in ["2", "undefined", "99999999999999999999"] {
         let read = totals.read_or_merge("ann", min_version(bad)).await;
-        assert_eq!(read.unwrap(), Reading::Behind(after(1)));
+        assert_eq!(read.unwrap(), Reading::Behind(total_at_version(1)));
     }
-    ask(&server, "ALTER TABLE payments DROP amount").await;
+    run_sql(&server, "ALTER TABLE payments DROP amount").await;
     for read in join_all((0..20).map(|_| totals.read_or_merge("ann", 1))).await {
-        assert_eq!(read.unwrap(), Reading::Behind(after(0)));
+        assert_eq!(read.unwrap(), Reading::Behind(total_at_version(0)));
     }
     assert_eq!(
         logged("a call of a model failed projection=\"totals\" call=\"merged\""),
@@ -107,7 +110,7 @@ async fn merges_do_not_hide_a_lag_of_minutes() {
     let totals = Arc::new(totals);
     totals.model().pay("ann", 10).await.unwrap();
     assert_eq!(totals.late_by(), None);
-    ask(
+    run_sql(
         &server,
         "UPDATE payments SET at = at - interval '3 minutes'",
     )
@@ -125,7 +128,10 @@ async fn merges_do_not_hide_a_lag_of_minutes() {
             shared.read_or_wait("ann", 1).await.unwrap(),
         ]
     });
-    let expected = [Reading::Fresh(after(1)), Reading::Behind(after(0))];
+    let expected = [
+        Reading::Fresh(total_at_version(1)),
+        Reading::Behind(total_at_version(0)),
+    ];
     assert_eq!(reads.await.unwrap(), expected);
     assert!(totals.late_by().is_some());
     assert_eq!(logged("a projection is late projection=\"totals\" lag="), 1);
@@ -134,5 +140,5 @@ async fn merges_do_not_hide_a_lag_of_minutes() {
     until("the alarm ends", async || totals.late_by().is_none()).await;
     assert_eq!(logged("a projection has caught up"), 1);
     let read = totals.read_or_wait("ann", 1).await;
-    assert_eq!(read.unwrap(), Reading::Fresh(after(1)));
+    assert_eq!(read.unwrap(), Reading::Fresh(total_at_version(1)));
 }

@@ -13,9 +13,10 @@ async fn a_token_from_inside_the_transaction_shows_the_old_row_and_one_from_afte
     // The replica applies no commit during this test, so autovacuum is disabled to keep other commits from blocking its
     // replay.
     let (primary, replica) = pair("recovery_min_apply_delay = 1h\nautovacuum = off").await;
-    let hasty = Service::of(&primary, &[&replica], settings(|_| {})).await;
-    let patient = Service::of(&primary, &[&replica], settings(|s| s.max_wait = DEADLINE)).await;
-    let replicas = &hasty.0;
+    let short_wait_service = Service::for_servers(&primary, &[&replica], settings(|_| {})).await;
+    let long_wait_service =
+        Service::for_servers(&primary, &[&replica], settings(|s| s.max_wait = DEADLINE)).await;
+    let replicas = &short_wait_service.0;
     let mut writer = replicas.primary().get().await.unwrap();
     let mut other = replicas.primary().get().await.unwrap();
 
@@ -23,9 +24,9 @@ async fn a_token_from_inside_the_transaction_shows_the_old_row_and_one_from_afte
         .batch_execute("BEGIN; UPDATE users SET version = 1 WHERE id = 7")
         .await
         .unwrap();
-    let refusal = replicas.token(&mut writer).await.unwrap_err().to_string();
+    let error = replicas.token(&mut writer).await.unwrap_err().to_string();
     assert_eq!(
-        refusal,
+        error,
         "cannot create a token inside a transaction that has uncommitted writes\n\
          hint: create the token after COMMIT"
     );
@@ -39,49 +40,65 @@ async fn a_token_from_inside_the_transaction_shows_the_old_row_and_one_from_afte
     writer.batch_execute("COMMIT").await.unwrap();
     let right = replicas.token(&mut writer).await.unwrap();
 
-    assert_eq!(patient.read(7, &[early]).await, Ok((0, "a", None)));
+    assert_eq!(
+        long_wait_service.read(7, &[early]).await,
+        Ok((0, "a", None))
+    );
     until(
         "both have seen the replica reach the early token",
-        async || hasty.read(7, &[early]).await == Ok((0, "a", None)),
+        async || short_wait_service.read(7, &[early]).await == Ok((0, "a", None)),
     )
     .await;
     for tokens in [&[right][..], &[early, right], &[right, early]] {
-        assert_eq!(hasty.read(7, tokens).await, Ok((1, "primary", None)));
+        assert_eq!(
+            short_wait_service.read(7, tokens).await,
+            Ok((1, "primary", None))
+        );
     }
-    let refusal = replicas
+    let error = replicas
         .token(&mut pool(&replica).get().await.unwrap())
         .await
         .unwrap_err();
     assert!(
-        refusal
+        error
             .to_string()
             .starts_with("cannot create a token on a replica\nhint:"),
-        "{refusal}"
+        "{error}"
     );
 }
 
 #[tokio::test]
-async fn a_read_waits_for_a_late_replica_as_long_as_it_may_and_then_goes_to_the_primary() {
+async fn a_read_waits_up_to_max_wait_for_a_lagging_replica_and_then_uses_the_primary() {
     let (primary, replica) = pair("").await;
-    let hasty = Service::of(&primary, &[&replica], settings(|_| {})).await;
-    let patient = Service::of(&primary, &[&replica], settings(|s| s.max_wait = DEADLINE)).await;
+    let short_wait_service = Service::for_servers(&primary, &[&replica], settings(|_| {})).await;
+    let long_wait_service =
+        Service::for_servers(&primary, &[&replica], settings(|s| s.max_wait = DEADLINE)).await;
     pause(&replica).await;
-    let (_, token) = hasty.write(7).await;
-    assert_eq!(hasty.read(7, &[]).await, Ok((0, "a", None)));
+    let (_, token) = short_wait_service.write(7).await;
+    assert_eq!(short_wait_service.read(7, &[]).await, Ok((0, "a", None)));
 
     let tokens = [token];
-    let begun = Instant::now();
-    let (waited, ()) = tokio::join!(patient.read(7, &tokens), async {
-        assert_eq!(hasty.read(7, &tokens).await, Ok((1, "primary", None)));
-        assert!((200..10_000).contains(&begun.elapsed().as_millis()));
-        ask(&replica, RESUME).await;
+    let started = Instant::now();
+    let (waited, ()) = tokio::join!(long_wait_service.read(7, &tokens), async {
+        assert_eq!(
+            short_wait_service.read(7, &tokens).await,
+            Ok((1, "primary", None))
+        );
+        assert!((200..10_000).contains(&started.elapsed().as_millis()));
+        run_sql(&replica, RESUME).await;
     });
     assert_eq!(waited, Ok((1, "a", None)));
-    assert_eq!(patient.read(7, &tokens).await, Ok((1, "a", None)));
+    assert_eq!(long_wait_service.read(7, &tokens).await, Ok((1, "a", None)));
     let count = |service: &Service, to| service.count(&format!("reads_total{{to=\"{to}\"}}"));
-    let ways = ["replica", "replica-after-wait", "primary", "come-again"];
-    assert_eq!(ways.map(|to| count(&hasty, to)), [1, 0, 1, 0]);
-    assert_eq!(ways.map(|to| count(&patient, to)), [1, 1, 0, 0]);
+    let read_paths = ["replica", "replica-after-wait", "primary", "come-again"];
+    assert_eq!(
+        read_paths.map(|to| count(&short_wait_service, to)),
+        [1, 0, 1, 0]
+    );
+    assert_eq!(
+        read_paths.map(|to| count(&long_wait_service, to)),
+        [1, 1, 0, 0]
+    );
 }
 
 /// Runs 400 users who each read 25 times, both with a token and directly from the replica, and who write before every
@@ -89,7 +106,8 @@ async fn a_read_waits_for_a_late_replica_as_long_as_it_may_and_then_goes_to_the_
 /// primary.
 async fn ten_thousand_reads(replica_settings: &str, write_every: usize) -> [usize; 3] {
     let (primary, replica) = pair(replica_settings).await;
-    let service = Service::of(&primary, &[&replica], settings(|s| s.primary_share = 1.0)).await;
+    let service =
+        Service::for_servers(&primary, &[&replica], settings(|s| s.primary_share = 1.0)).await;
     let naive = pool(&replica);
     let user = async |user| {
         let mut counts = [0; 3];
@@ -103,12 +121,12 @@ async fn ten_thousand_reads(replica_settings: &str, write_every: usize) -> [usiz
             let (plain, seen) = tokio::join!(version(&naive, user), service.read(user, &tokens));
             let (seen, server, doubt) = seen.expect("a server");
             assert_eq!(doubt, None);
-            for (count, is) in
+            for (count, applies) in
                 counts
                     .iter_mut()
                     .zip([seen < written, plain < written, server == "primary"])
             {
-                *count += usize::from(is);
+                *count += usize::from(applies);
             }
         }
         counts
@@ -118,8 +136,8 @@ async fn ten_thousand_reads(replica_settings: &str, write_every: usize) -> [usiz
 }
 
 #[tokio::test]
-async fn of_ten_thousand_reads_from_a_late_replica_only_the_naive_are_stale() {
-    let [stale, naive, at_primary] = ten_thousand_reads(LATE, 25).await;
+async fn only_naive_reads_from_a_lagging_replica_are_stale() {
+    let [stale, naive, at_primary] = ten_thousand_reads(APPLY_DELAY_SETTING, 25).await;
     println!(
         "2 s late: of 10,000 reads {stale} stale with tokens ({at_primary} at the primary), {naive} stale without"
     );
@@ -128,7 +146,7 @@ async fn of_ten_thousand_reads_from_a_late_replica_only_the_naive_are_stale() {
 }
 
 #[tokio::test]
-async fn of_ten_thousand_reads_that_race_with_the_replay_none_is_stale() {
+async fn ten_thousand_reads_racing_the_replay_are_never_stale() {
     let [stale, naive, at_primary] = ten_thousand_reads("", 2).await;
     println!(
         "no delay: of 10,000 reads {stale} stale with tokens ({at_primary} at the primary), {naive} stale without"
@@ -140,20 +158,21 @@ async fn of_ten_thousand_reads_that_race_with_the_replay_none_is_stale() {
 #[tokio::test]
 async fn a_commit_that_is_still_in_the_primarys_memory_is_in_its_token() {
     let (primary, replica) = pair("synchronous_commit = off\nwal_writer_delay = 10s").await;
-    let service = Service::of(&primary, &[&replica], settings(|_| {})).await;
+    let service = Service::for_servers(&primary, &[&replica], settings(|_| {})).await;
     for _ in 0..5 {
         // A synchronous commit lets the replica catch up with everything on the primary's disk.
         let flush = "BEGIN; SET LOCAL synchronous_commit = on; UPDATE users SET version = version + 1 WHERE id = 1; COMMIT";
-        ask(&primary, flush).await;
+        run_sql(&primary, flush).await;
         let (written, token) = service.write(7).await;
         assert_eq!(service.read(7, &[token]).await.unwrap().0, written);
     }
 }
 
 #[tokio::test]
-async fn a_token_at_the_begin_of_a_page_is_where_the_replica_ends() {
+async fn a_token_at_a_page_boundary_matches_the_replicas_position() {
     let (primary, replica) = pair("autovacuum = off").await;
-    let service = Service::of(&primary, &[&replica], settings(|s| s.max_wait = DEADLINE)).await;
+    let service =
+        Service::for_servers(&primary, &[&replica], settings(|s| s.max_wait = DEADLINE)).await;
     let mut client = service.0.primary().get().await.unwrap();
     // The primary may write WAL records of its own in between, which advance the replica, so repeat until the positions
     // line up.
@@ -167,7 +186,7 @@ async fn a_token_at_the_begin_of_a_page_is_where_the_replica_ends() {
                 .unwrap();
             let token = service.0.token(&mut client).await.unwrap();
             assert_eq!(service.read(7, &[token]).await.unwrap().1, "a");
-            ask(&replica, "SELECT (pg_last_wal_replay_lsn() - '0/0') % 8192").await == "0"
+            run_sql(&replica, "SELECT (pg_last_wal_replay_lsn() - '0/0') % 8192").await == "0"
         },
     )
     .await;
@@ -176,7 +195,7 @@ async fn a_token_at_the_begin_of_a_page_is_where_the_replica_ends() {
 #[tokio::test]
 async fn the_replicas_that_have_the_write_take_turns_also_for_a_plain_role_and_through_a_pooler() {
     let primary = primary("").await;
-    ask(
+    run_sql(
         &primary,
         "CREATE ROLE plain LOGIN; GRANT SELECT ON users TO plain",
     )
@@ -187,7 +206,7 @@ async fn the_replicas_that_have_the_write_take_turns_also_for_a_plain_role_and_t
     let plain =
         [&a, &b].map(|replica| pool_at(&replica.url("postgres").replace("postgres@", "plain@")));
     let service = Service::start(pool(&pooler), plain, settings(|s| s.max_wait = DEADLINE)).await;
-    service.finds(&[None, None, None]).await;
+    service.until_problems(&[None, None, None]).await;
     let servers = async |tokens: &[Token]| {
         let mut servers = String::new();
         for _ in 0..4 {
@@ -211,7 +230,7 @@ async fn the_replicas_that_have_the_write_take_turns_also_for_a_plain_role_and_t
 /// A custom `Pool` implementation that counts the statements it runs.
 struct Counted(deadpool_postgres::Pool);
 
-static ASKED: AtomicUsize = AtomicUsize::new(0);
+static QUERY_COUNT: AtomicUsize = AtomicUsize::new(0);
 
 impl Pool for Counted {
     type Connection = deadpool_postgres::Object;
@@ -224,15 +243,15 @@ impl Pool for Counted {
         connection: &mut Self::Connection,
         statement: &'static str,
     ) -> Result<String, DriverError> {
-        ASKED.fetch_add(1, Relaxed);
+        QUERY_COUNT.fetch_add(1, Relaxed);
         Ok(connection.query_one(statement, &[]).await?.try_get(0)?)
     }
 }
 
 #[tokio::test]
-async fn reads_ask_no_server_and_the_polls_end_with_their_owner() {
+async fn reads_query_no_server_and_polling_stops_on_drop() {
     let (primary, replica) = pair("").await;
-    let begun = Instant::now();
+    let started = Instant::now();
     let polled = pool(&replica);
     let pools = [("a", Counted(polled.clone()))];
     let replicas = Replicas::start(
@@ -242,7 +261,7 @@ async fn reads_ask_no_server_and_the_polls_end_with_their_owner() {
         settings(|s| s.max_wait = DEADLINE),
     );
     let replicas = replicas.await.unwrap();
-    ask(&primary, "UPDATE users SET version = 1").await;
+    run_sql(&primary, "UPDATE users SET version = 1").await;
     let token = replicas
         .token(&mut replicas.primary().connect().await.unwrap())
         .await
@@ -250,8 +269,11 @@ async fn reads_ask_no_server_and_the_polls_end_with_their_owner() {
     for _ in 0..10_000 {
         assert_eq!(replicas.read([token]).await.unwrap().server(), "a");
     }
-    let polls = 2 * (1 + begun.elapsed().as_millis() / Duration::from_millis(100).as_millis());
-    assert!(ASKED.load(Relaxed) as u128 <= polls + 1, "{ASKED:?}");
+    let polls = 2 * (1 + started.elapsed().as_millis() / Duration::from_millis(100).as_millis());
+    assert!(
+        QUERY_COUNT.load(Relaxed) as u128 <= polls + 1,
+        "{QUERY_COUNT:?}"
+    );
 
     assert_eq!(polled.status().available, 0);
     drop(replicas);
@@ -262,9 +284,9 @@ async fn reads_ask_no_server_and_the_polls_end_with_their_owner() {
 }
 
 #[tokio::test]
-async fn a_read_with_a_headers_cookies_may_move_between_threads_as_a_handler_does() {
+async fn a_read_with_a_cookie_header_can_move_between_threads() {
     let primary = primary("").await;
-    let service = Service::of(&primary, &[], settings(|_| {})).await;
+    let service = Service::for_servers(&primary, &[], settings(|_| {})).await;
     let header = service.write(7).await.1.cookie();
     let handler = tokio::spawn(async move {
         let route = service.0.read(Token::in_cookies(header.as_bytes())).await;
@@ -274,10 +296,10 @@ async fn a_read_with_a_headers_cookies_may_move_between_threads_as_a_handler_doe
 }
 
 #[tokio::test]
-async fn a_busy_pool_is_not_taken_for_a_silent_server() {
+async fn a_busy_pool_is_not_mistaken_for_an_unresponsive_server() {
     let (primary, replica) = pair("").await;
     let busy = pool(&replica);
     let _all = join_all((0..busy.status().max_size).map(|_| busy.get())).await;
     let service = Service::start(pool(&primary), [busy.clone()], settings(|_| {})).await;
-    service.finds(&[None, None]).await;
+    service.until_problems(&[None, None]).await;
 }

@@ -13,46 +13,46 @@ use crate::world::*;
 /// Runs 50 users who write once per second and read continuously, for `STOPPED_SECONDS` and at least 3,000 reads. No
 /// replica is available to serve the reads, and no read may be stale.
 #[allow(clippy::print_stdout, reason = "the figure of `make chaos`")]
-async fn expect_the_primarys_share(what: &str, service: &Service) {
+async fn expect_primary_within_budget(description: &str, service: &Service) {
     let seconds = std::env::var("STOPPED_SECONDS")
         .map_or(2, |text| text.parse().expect("STOPPED_SECONDS is a number"));
-    let begun = Instant::now();
+    let started = Instant::now();
     let user = async |user| {
         let mut reads = 0_u32;
-        let mut taken = 0_u32;
-        while reads < 60 || begun.elapsed().as_secs() < seconds {
+        let mut allowed = 0_u32;
+        while reads < 60 || started.elapsed().as_secs() < seconds {
             let (written, token) = service.write(user).await;
             for _ in 0..50 {
                 reads += 1;
                 match service.read(user, &[token]).await {
                     Ok(seen) => {
                         assert_eq!(seen, (written, "primary", None));
-                        taken += 1;
+                        allowed += 1;
                     }
-                    Err(refusal) => assert_eq!(
-                        refusal.to_string(),
+                    Err(error) => assert_eq!(
+                        error.to_string(),
                         "no server can serve this read now\nhint: retry in 1s"
                     ),
                 }
                 tokio::time::sleep(Duration::from_millis(20)).await;
             }
         }
-        [reads, taken]
+        [reads, allowed]
     };
     let users = join_all((0..50).map(user)).await;
-    let [reads, taken] =
+    let [reads, allowed] =
         [0, 1].map(|nth| f64::from(users.iter().map(|counts| counts[nth]).sum::<u32>()));
-    let seconds = begun.elapsed().as_secs_f64();
+    let seconds = started.elapsed().as_secs_f64();
     let defaults = Settings::default();
     let bound = 100.0 + defaults.primary_share * reads + f64::from(defaults.primary_rate) * seconds;
     println!(
-        "{what} for {seconds:.0} s: the primary took {taken} of {reads} reads; the bound is {bound:.0}"
+        "{description} for {seconds:.0} s: the primary took {allowed} of {reads} reads; the bound is {bound:.0}"
     );
-    assert!(taken <= bound && taken > 100.0 && taken < reads);
-    assert!(service.metric("reads_total{to=\"come-again\"}") >= reads - taken);
+    assert!(allowed <= bound && allowed > 100.0 && allowed < reads);
+    assert!(service.metric("reads_total{to=\"come-again\"}") >= reads - allowed);
 }
 
-async fn expect_the_replica_back(service: &Service) {
+async fn expect_replica_recovery(service: &Service) {
     let (written, token) = service.write(7).await;
     until("the replica takes reads again", async || {
         service.read(7, &[token]).await == Ok((written, "a", None))
@@ -65,26 +65,27 @@ async fn expect_the_replica_back(service: &Service) {
 async fn a_stuck_replica_leaves_the_pool_and_comes_back() {
     let (primary, replica) = pair("").await;
     let max_lag = Duration::from_secs(1);
-    let service = Service::of(&primary, &[&replica], settings(|s| s.max_lag = max_lag)).await;
-    let told = || {
+    let service =
+        Service::for_servers(&primary, &[&replica], settings(|s| s.max_lag = max_lag)).await;
+    let reported = || {
         logged(
             "a server is unavailable for reads server=\"a\" reason=the replica lags by more than 1s\nhint:",
         )
     };
-    let before = told();
+    let before = reported();
     pause(&replica).await;
     service.write(7).await;
     service
-        .finds(&[None, Some(Trouble::Lagging(max_lag))])
+        .until_problems(&[None, Some(Trouble::Lagging(max_lag))])
         .await;
-    expect_the_primarys_share("replay paused", &service).await;
+    expect_primary_within_budget("replay paused", &service).await;
     assert_eq!(
-        (service.count("in_pool{server=\"a\"}"), told()),
+        (service.count("in_pool{server=\"a\"}"), reported()),
         (0, before + 1)
     );
     assert!(service.metric("lag_seconds{server=\"a\"}") > 2.0);
-    ask(&replica, RESUME).await;
-    expect_the_replica_back(&service).await;
+    run_sql(&replica, RESUME).await;
+    expect_replica_recovery(&service).await;
 }
 
 /// Suspends all processes of a server until this value is dropped.
@@ -94,7 +95,7 @@ impl Frozen {
     async fn new(server: &Postgres) -> Self {
         let all = "SELECT split_part(pg_read_file('postmaster.pid'), E'\\n', 1)
             UNION ALL SELECT pid::text FROM pg_stat_activity WHERE pid <> pg_backend_pid()";
-        let pids = ask(server, all).await;
+        let pids = run_sql(server, all).await;
         let frozen = Self(
             pids.lines()
                 .filter_map(|pid| Pid::from_raw(pid.parse().ok()?))
@@ -121,26 +122,26 @@ impl Drop for Frozen {
 #[tokio::test]
 async fn a_frozen_replica_leaves_the_pool_and_comes_back() {
     let (primary, replica) = pair("").await;
-    let service = Service::of(
+    let service = Service::for_servers(
         &primary,
         &[&replica],
         settings(|s| s.poll_timeout = Duration::from_secs(2)),
     )
     .await;
     let frozen = Frozen::new(&replica).await;
-    service.finds(&[None, unreachable()]).await;
+    service.until_problems(&[None, unreachable()]).await;
     assert!(logged("server=\"a\" reason=the server is unreachable: no response within 2s") > 0);
-    expect_the_primarys_share("SIGSTOP", &service).await;
+    expect_primary_within_budget("SIGSTOP", &service).await;
     drop(frozen);
-    expect_the_replica_back(&service).await;
+    expect_replica_recovery(&service).await;
 }
 
 #[tokio::test]
-async fn a_stuck_replica_beside_a_sound_one_sends_nobody_to_the_primary() {
+async fn a_stuck_replica_sends_no_read_to_the_primary_while_another_is_healthy() {
     let (primary, a) = pair("").await;
     let b = standby(&primary).await;
     let max_lag = Duration::from_secs(5);
-    let service = Service::of(
+    let service = Service::for_servers(
         &primary,
         &[&a, &b],
         settings(|s| (s.max_lag, s.max_wait) = (max_lag, DEADLINE)),
@@ -150,7 +151,7 @@ async fn a_stuck_replica_beside_a_sound_one_sends_nobody_to_the_primary() {
     let (_, token) = service.write(7).await;
     assert_eq!(service.read(7, &[token]).await, Ok((1, "b", None)));
     service
-        .finds(&[None, Some(Trouble::Lagging(max_lag)), None])
+        .until_problems(&[None, Some(Trouble::Lagging(max_lag)), None])
         .await;
     for _ in 0..4 {
         assert_eq!(service.read(7, &[]).await, Ok((1, "b", None)));
@@ -161,9 +162,9 @@ async fn a_stuck_replica_beside_a_sound_one_sends_nobody_to_the_primary() {
 async fn with_all_replicas_gone_nobody_waits_and_the_primary_takes_its_share() {
     let (primary, replica) = pair("").await;
     let tenth = settings(|s| (s.max_wait, s.primary_rate) = (DEADLINE, 0));
-    let service = Service::of(&primary, &[&replica], tenth).await;
+    let service = Service::for_servers(&primary, &[&replica], tenth).await;
     drop(replica);
-    service.finds(&[None, unreachable()]).await;
+    service.until_problems(&[None, unreachable()]).await;
     let (_, token) = service.write(7).await;
     let reads = join_all(
         (0..5005)
@@ -179,27 +180,27 @@ async fn with_all_replicas_gone_nobody_waits_and_the_primary_takes_its_share() {
 }
 
 #[tokio::test]
-async fn with_the_primary_gone_the_replica_goes_on_with_what_it_has() {
+async fn the_replica_keeps_serving_while_the_primary_is_down() {
     let (primary, replica) = pair("").await;
-    let service = Service::of(&primary, &[&replica], settings(|_| {})).await;
-    let (_, had) = service.write(7).await;
+    let service = Service::for_servers(&primary, &[&replica], settings(|_| {})).await;
+    let (_, replicated) = service.write(7).await;
     until("the replica has it", async || {
-        service.read(7, &[had]).await == Ok((1, "a", None))
+        service.read(7, &[replicated]).await == Ok((1, "a", None))
     })
     .await;
     pause(&replica).await;
-    let (_, lacked) = service.write(7).await;
+    let (_, unreplicated) = service.write(7).await;
     drop(primary);
-    service.finds(&[unreachable(), None]).await;
-    assert_eq!(service.read(7, &[had]).await, Ok((1, "a", None)));
-    assert!(service.read(7, &[lacked]).await.is_err());
+    service.until_problems(&[unreachable(), None]).await;
+    assert_eq!(service.read(7, &[replicated]).await, Ok((1, "a", None)));
+    assert!(service.read(7, &[unreplicated]).await.is_err());
     assert_eq!(service.count("in_pool{server=\"primary\"}"), 0);
 }
 
 #[tokio::test]
-async fn a_start_that_cannot_work_says_why_and_shows_no_password() {
+async fn a_failed_start_reports_the_reason_without_the_password() {
     let (primary, replica) = pair("").await;
-    ask(&primary, "CREATE ROLE guarded LOGIN PASSWORD 'hunter2'").await;
+    run_sql(&primary, "CREATE ROLE guarded LOGIN PASSWORD 'hunter2'").await;
     let url = primary.url("postgres");
     let with_password = |password| {
         primary
@@ -211,7 +212,7 @@ async fn a_start_that_cannot_work_says_why_and_shows_no_password() {
         Replicas::start(pool_at(primary), pools, secret, settings(|_| {})).await
     };
     let name = "the name of replica 2 is invalid or already in use\nhint: use a unique name";
-    for (refused, words) in [
+    for (result, words) in [
         (
             start(&replica.url("postgres"), &["a"], SECRET).await,
             "cannot use the primary: the server is a replica\nhint: connect to the server",
@@ -231,9 +232,12 @@ async fn a_start_that_cannot_work_says_why_and_shows_no_password() {
             name,
         ),
     ] {
-        let refusal = refused.unwrap_err();
-        let said = format!("{refusal} {refusal:?}");
-        assert!(said.contains(words) && !said.contains("hunter"), "{said}");
+        let error = result.unwrap_err();
+        let output = format!("{error} {error:?}");
+        assert!(
+            output.contains(words) && !output.contains("hunter"),
+            "{output}"
+        );
     }
     let replicas = start(&with_password("hunter2"), &["a"], SECRET)
         .await
@@ -246,17 +250,17 @@ async fn a_start_that_cannot_work_says_why_and_shows_no_password() {
 }
 
 #[tokio::test]
-async fn a_primary_and_a_stranger_that_are_named_as_replicas_take_no_reads() {
+async fn a_primary_or_foreign_server_configured_as_a_replica_gets_no_reads() {
     let primary = primary("").await;
-    let (_other, stranger) = pair("").await;
+    let (_other, foreign) = pair("").await;
     let service = Service::start(
         pool(&primary),
-        [pool(&primary), pool(&stranger)],
+        [pool(&primary), pool(&foreign)],
         settings(|_| {}),
     )
     .await;
     service
-        .finds(&[None, Some(Trouble::NotReplica), Some(Trouble::OtherCluster)])
+        .until_problems(&[None, Some(Trouble::NotReplica), Some(Trouble::OtherCluster)])
         .await;
     assert_eq!(service.read(7, &[]).await, Ok((0, "primary", None)));
     assert_eq!(logged("server=\"a\" reason=the server accepts writes"), 1);
@@ -267,7 +271,7 @@ async fn a_primary_and_a_stranger_that_are_named_as_replicas_take_no_reads() {
 }
 
 #[tokio::test]
-async fn a_replica_that_comes_to_answer_for_the_primary_is_not_read_as_one() {
+async fn a_replica_at_the_primarys_address_is_not_used_as_the_primary() {
     let (primary, replica) = pair("").await;
     let either = format!(
         "postgres://postgres@127.0.0.1:{},127.0.0.1:{}/postgres",
@@ -278,7 +282,9 @@ async fn a_replica_that_comes_to_answer_for_the_primary_is_not_read_as_one() {
     pause(&replica).await;
     let (_, token) = service.write(7).await;
     drop(primary);
-    service.finds(&[Some(Trouble::NotPrimary), None]).await;
+    service
+        .until_problems(&[Some(Trouble::NotPrimary), None])
+        .await;
     assert!(service.read(7, &[token]).await.is_err());
     assert_eq!(
         logged("server=\"primary\" reason=the server is a replica"),
@@ -289,49 +295,54 @@ async fn a_replica_that_comes_to_answer_for_the_primary_is_not_read_as_one() {
 async fn disconnect(replica: &Postgres) {
     reconfigure(replica, "primary_conninfo = ''").await;
     until("it receives no more", async || {
-        ask(replica, "SELECT count(*) FROM pg_stat_wal_receiver").await == "0"
+        run_sql(replica, "SELECT count(*) FROM pg_stat_wal_receiver").await == "0"
     })
     .await;
 }
 
 #[tokio::test]
-async fn after_a_failover_only_the_new_timeline_is_read_and_old_tokens_go_on() {
+async fn after_a_failover_only_the_new_timeline_is_read_and_old_tokens_still_work() {
     let old = primary("wal_keep_size = 128MB").await;
     let promoted = standby(&old).await;
     let follower = standby(&old).await;
-    let astray = standby(&old).await;
+    let diverged = standby(&old).await;
     let hosts = [&old, &promoted]
         .map(|server| format!("127.0.0.1:{}", server.port()))
         .join(",");
     let writable = pool_at(&format!(
         "postgres://postgres@{hosts}/postgres?target_session_attrs=read-write"
     ));
-    let patient = settings(|s| (s.max_wait, s.primary_share, s.primary_rate) = (DEADLINE, 0.0, 0));
-    let service =
-        Service::start(writable, [&promoted, &follower, &astray].map(pool), patient).await;
-    let unaware = Service::of(&old, &[&astray], settings(|_| {})).await;
+    let long_wait_settings =
+        settings(|s| (s.max_wait, s.primary_share, s.primary_rate) = (DEADLINE, 0.0, 0));
+    let service = Service::start(
+        writable,
+        [&promoted, &follower, &diverged].map(pool),
+        long_wait_settings,
+    )
+    .await;
+    let unaware = Service::for_servers(&old, &[&diverged], settings(|_| {})).await;
     let (_, survived) = service.write(1).await;
     until("the follower has it", async || {
         version(&pool(&follower), 1).await == 1
     })
     .await;
     disconnect(&follower).await;
-    let received = ask(&follower, "SELECT pg_last_wal_receive_lsn()").await;
+    let received = run_sql(&follower, "SELECT pg_last_wal_receive_lsn()").await;
     let is_ahead = format!("SELECT pg_last_wal_receive_lsn() >= '{received}'");
     until("the next primary has no less", async || {
-        ask(&promoted, &is_ahead).await == "t"
+        run_sql(&promoted, &is_ahead).await == "t"
     })
     .await;
     disconnect(&promoted).await;
 
     // Move one replica far past the point where the timelines diverge, with a write that the failover will lose.
-    ask(&old, "SELECT pg_switch_wal()").await;
+    run_sql(&old, "SELECT pg_switch_wal()").await;
     let (_, lost) = service.write(2).await;
     assert_eq!(service.read(2, &[lost]).await, Ok((1, "c", None)));
-    assert_eq!(ask(&promoted, "SELECT pg_promote()").await, "t");
+    assert_eq!(run_sql(&promoted, "SELECT pg_promote()").await, "t");
 
     // While both servers accept writes, the old side must not treat the new side's smaller LSN as already replayed.
-    let (_, new) = Service::of(&promoted, &[], settings(|_| {}))
+    let (_, new) = Service::for_servers(&promoted, &[], settings(|_| {}))
         .await
         .write(3)
         .await;
@@ -343,12 +354,12 @@ async fn after_a_failover_only_the_new_timeline_is_read_and_old_tokens_go_on() {
         promoted.port()
     );
     reconfigure(&follower, &source).await;
-    let behind = Trouble::OtherTimeline {
+    let after = Trouble::OtherTimeline {
         replica: 1,
         primary: 2,
     };
     service
-        .finds(&[None, Some(Trouble::NotReplica), None, Some(behind)])
+        .until_problems(&[None, Some(Trouble::NotReplica), None, Some(after)])
         .await;
     assert_eq!(logged("another server is the primary now"), 1);
     assert!(

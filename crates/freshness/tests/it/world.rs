@@ -11,7 +11,7 @@ use hookgate_freshness::{ComeAgain, Doubt, Replicas, Settings, Token, Trouble};
 use prometheus_client::registry::Registry;
 
 pub const SECRET: &str = "a secret of the tests";
-pub const LATE: &str = "recovery_min_apply_delay = 2s";
+pub const APPLY_DELAY_SETTING: &str = "recovery_min_apply_delay = 2s";
 pub const PAUSE: &str = "SELECT pg_wal_replay_pause()";
 pub const RESUME: &str = "SELECT pg_wal_replay_resume()";
 
@@ -23,7 +23,7 @@ pub async fn primary(settings: &str) -> Postgres {
     let primary = Postgres::start(settings, &[]).expect("a primary");
     let users = "CREATE TABLE users (id int PRIMARY KEY, version int NOT NULL DEFAULT 0);
         INSERT INTO users SELECT generate_series(0, 999)";
-    ask(&primary, users).await;
+    run_sql(&primary, users).await;
     primary
 }
 
@@ -42,27 +42,27 @@ pub async fn standby(primary: &Postgres) -> Postgres {
     replica
 }
 
-pub async fn ask(server: &Postgres, statements: &str) -> String {
+pub async fn run_sql(server: &Postgres, statements: &str) -> String {
     server
         .connect("postgres")
         .await
         .expect("a connection")
-        .ask(statements)
+        .query(statements)
         .await
 }
 
 /// Pauses WAL replay on a replica. The replica continues to receive WAL.
 pub async fn pause(replica: &Postgres) {
-    ask(replica, PAUSE).await;
+    run_sql(replica, PAUSE).await;
     until("replay is paused", async || {
-        ask(replica, "SELECT pg_get_wal_replay_pause_state()").await == "paused"
+        run_sql(replica, "SELECT pg_get_wal_replay_pause_state()").await == "paused"
     })
     .await;
 }
 
 pub async fn reconfigure(server: &Postgres, setting: &str) {
-    ask(server, &format!("ALTER SYSTEM SET {setting}")).await;
-    ask(server, "SELECT pg_reload_conf()").await;
+    run_sql(server, &format!("ALTER SYSTEM SET {setting}")).await;
+    run_sql(server, "SELECT pg_reload_conf()").await;
 }
 
 pub fn pool_at(url: &str) -> Pool {
@@ -82,14 +82,14 @@ pub fn settings(change: impl FnOnce(&mut Settings)) -> Settings {
     settings
 }
 
-pub async fn until(what: &str, mut holds: impl AsyncFnMut() -> bool) {
+pub async fn until(description: &str, mut condition: impl AsyncFnMut() -> bool) {
     let wait = async {
-        while !holds().await {
+        while !condition().await {
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     };
-    let came = tokio::time::timeout(DEADLINE, wait).await;
-    assert!(came.is_ok(), "this did not come about: {what}");
+    let result = tokio::time::timeout(DEADLINE, wait).await;
+    assert!(result.is_ok(), "this did not come about: {description}");
 }
 
 /// A service whose replicas are named `a`, `b`, `c`.
@@ -100,14 +100,20 @@ pub type Seen<'a> = (i32, &'a str, Option<Doubt>);
 
 impl Service {
     /// Starts the service and waits until all replicas serve reads.
-    pub async fn of(primary: &Postgres, replicas: &[&Postgres], settings: Settings) -> Self {
+    pub async fn for_servers(
+        primary: &Postgres,
+        replicas: &[&Postgres],
+        settings: Settings,
+    ) -> Self {
         let service = Self::start(
             pool(primary),
             replicas.iter().map(|replica| pool(replica)),
             settings,
         )
         .await;
-        service.finds(&vec![None; 1 + replicas.len()]).await;
+        service
+            .until_problems(&vec![None; 1 + replicas.len()])
+            .await;
         service
     }
 
@@ -149,8 +155,8 @@ impl Service {
 
     /// Waits until the primary and the replicas report the `expected` problems. The cause inside `Unreachable` is
     /// ignored.
-    pub async fn finds(&self, expected: &[Option<Trouble>]) {
-        let troubles = || {
+    pub async fn until_problems(&self, expected: &[Option<Trouble>]) {
+        let problems = || {
             self.0
                 .status()
                 .into_iter()
@@ -160,7 +166,7 @@ impl Service {
                 })
         };
         until(&format!("{expected:?}"), async || {
-            troubles().eq(expected.iter().cloned())
+            problems().eq(expected.iter().cloned())
         })
         .await;
     }

@@ -51,8 +51,8 @@ impl Postgres {
             PARTITION_TABLES.join("|")
         );
         if connection.is_being_restored(schema, &tables)? {
-            let what = "the history has not been restored completely\nhint: wait for `pg_restore`, or repeat it";
-            return Err(HistoryError::Postgres(what.into()));
+            let message = "the history has not been restored completely\nhint: wait for `pg_restore`, or repeat it";
+            return Err(HistoryError::Postgres(message.into()));
         }
         Ok(Self {
             connection,
@@ -114,8 +114,8 @@ impl Database for Postgres {
         let encoding =
             "SELECT 1::bigint WHERE current_setting('server_encoding') IN ('UTF8', 'SQL_ASCII')";
         if self.query(Scope::Catalog, encoding, &[])?.is_empty() {
-            let what = "the database's encoding cannot hold every event\nhint: use a database created with ENCODING 'UTF8'";
-            return Err(HistoryError::Postgres(what.into()));
+            let message = "the database's encoding cannot hold every event\nhint: use a database created with ENCODING 'UTF8'";
+            return Err(HistoryError::Postgres(message.into()));
         }
         Ok(self.connection.check_privileges(&self.schema)?)
     }

@@ -13,7 +13,7 @@ const MAX_BYTES: usize = 32 << 20;
 const BATCH_BYTES: usize = 4 << 20;
 
 /// Failures that are less than this many milliseconds apart belong to one gap.
-const SAME_GAP: u64 = 60_000;
+const GAP_MERGE_WINDOW_MS: u64 = 60_000;
 
 /// A store, with its limits if this process creates and maintains it.
 pub(super) type Target = (Location, Option<Retention>);
@@ -56,11 +56,11 @@ impl Buffer {
         }
         self.records.push_back(record);
         (self.bytes, self.pushed) = (self.bytes + size, self.pushed + 1);
-        Ok(self.records.len() == 1 || (self.bytes >= BATCH_BYTES && self.hurry().1))
+        Ok(self.records.len() == 1 || (self.bytes >= BATCH_BYTES && self.request_flush().1))
     }
 
     /// Marks the records as urgent. Returns the number of all records so far, and whether to wake the writer.
-    pub fn hurry(&mut self) -> (u64, bool) {
+    pub fn request_flush(&mut self) -> (u64, bool) {
         (
             self.pushed,
             !self.records.is_empty() && !std::mem::replace(&mut self.is_urgent, true),
@@ -104,7 +104,7 @@ impl Buffer {
         let is_unstored = self.unstored_gap().is_some();
         let current = self
             .gap
-            .filter(|(_, gap)| is_unstored || now < gap.to + SAME_GAP);
+            .filter(|(_, gap)| is_unstored || now < gap.to + GAP_MERGE_WINDOW_MS);
         let (id, gap) = current.unwrap_or_else(|| {
             (
                 fastrand::i64(..),

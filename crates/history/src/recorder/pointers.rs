@@ -19,7 +19,7 @@ pub(super) type Pointers = VecDeque<(Uuid, Message)>;
 fn key_of(message: &Message) -> Option<Uuid> {
     message.object()?;
     let context = Received::read_unresolved(message).ok()?.context;
-    (!context.has_flag(METADATA_ONLY)).then(|| key::of(&context))
+    (!context.has_flag(METADATA_ONLY)).then(|| key::from_context(&context))
 }
 
 fn contains(pointers: &Pointers, key: Uuid) -> bool {
@@ -66,7 +66,7 @@ impl Recorder {
             .ok()?
             .front()?
             .clone();
-        let target = self.hurry();
+        let target = self.request_flush();
         self.0
             .shared
             .progress

@@ -137,8 +137,8 @@ impl Writer {
     /// Writes a batch or gives it up. Returns whether the store was fast enough for callers to wait for it.
     fn write_with_retries(&mut self, batch: &Batch) -> bool {
         let shared = Arc::clone(&self.shared);
-        let began = Instant::now();
-        let began_at = shared.clock.wall_ms();
+        let started = Instant::now();
+        let started_at = shared.clock.wall_ms();
         loop {
             let change = shared.buffer().change.take();
             if let Some(Change(target)) = change {
@@ -151,13 +151,13 @@ impl Writer {
                 shared.has_opened.store(false, Relaxed);
             }
             let was_open = self.store.is_some();
-            let attempt_began = Instant::now();
+            let attempt_started = Instant::now();
             let error = match self.write(batch) {
                 Ok(()) => {
                     if let Some(failures) = shared.outage.succeeded() {
                         tracing::info!(failures, "the history store works again");
                     }
-                    return attempt_began.elapsed() < FLUSH_TIMEOUT / 2;
+                    return attempt_started.elapsed() < FLUSH_TIMEOUT / 2;
                 }
                 Err(error) => error,
             };
@@ -166,9 +166,9 @@ impl Writer {
             if was_open {
                 continue;
             }
-            shared.fall_behind(began_at);
+            shared.fall_behind(started_at);
             if let Some(line) = shared.outage.failed("write") {
-                tracing::warn!(%error, left_out = line.left_out, "the history cannot be written: events are still delivered");
+                tracing::warn!(%error, left_out = line.suppressed, "the history cannot be written: events are still delivered");
             }
             let waited = shared
                 .wake
@@ -176,12 +176,14 @@ impl Writer {
                     !buffer.is_closed && buffer.change.is_none()
                 });
             let is_closed = waited.unwrap_or_else(PoisonError::into_inner).0.is_closed;
-            if is_closed || batch.records.is_empty() || began.elapsed() >= MAX_RETRY {
+            if is_closed || batch.records.is_empty() || started.elapsed() >= MAX_RETRY {
                 let from = batch.records.iter().filter_map(Record::time).min();
                 let lost = batch.records.len() as u64;
-                shared
-                    .buffer()
-                    .extend_gap(from.unwrap_or(began_at), shared.clock.wall_ms(), lost);
+                shared.buffer().extend_gap(
+                    from.unwrap_or(started_at),
+                    shared.clock.wall_ms(),
+                    lost,
+                );
                 shared.metrics.lost.inc_by(lost);
                 return false;
             }

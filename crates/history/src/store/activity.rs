@@ -89,8 +89,8 @@ fn has_tables(database: &mut dyn Database) -> Result<bool> {
 
 fn count_rows(tally: &Tally, is_erased: impl Fn(&str, u64) -> bool) -> Vec<Row> {
     let mut slots = BTreeMap::new();
-    for (tenant, own) in &tally.0 {
-        for (&(minute, measure), count) in &own.counts {
+    for (tenant, tenant_tally) in &tally.0 {
+        for (&(minute, measure), count) in &tenant_tally.counts {
             let named = Some(&**tenant).filter(|name| !name.is_empty() && !is_erased(name, minute));
             for (tenant, ring) in named
                 .into_iter()
@@ -113,10 +113,10 @@ fn count_rows(tally: &Tally, is_erased: impl Fn(&str, u64) -> bool) -> Vec<Row> 
 
 fn health_rows(tally: &Tally, is_wanted: impl Fn(&str, &Health) -> bool) -> Vec<Row> {
     let mut rows = Vec::new();
-    for (tenant, own) in &tally.0 {
+    for (tenant, tenant_tally) in &tally.0 {
         for (endpoint, all) in [
-            (Endpoint::Source, &own.sources),
-            (Endpoint::Destination, &own.destinations),
+            (Endpoint::Source, &tenant_tally.sources),
+            (Endpoint::Destination, &tenant_tally.destinations),
         ] {
             rows.extend(
                 all.iter()
@@ -172,7 +172,10 @@ impl HistoryStore {
                 database.create(Scope::Catalog, include_str!("activity.sql"))
             })?;
         }
-        let minutes = tally.0.values().flat_map(|own| own.counts.keys());
+        let minutes = tally
+            .0
+            .values()
+            .flat_map(|tenant_tally| tenant_tally.counts.keys());
         let earliest = minutes.map(|(minute, _)| *minute).min().unwrap_or(0);
         self.transact(Access::Write, |database, _| {
             let erasures = Erasures::read(database, key::first_at(earliest), uuid::Uuid::max())?;

@@ -126,7 +126,7 @@ impl HistoryStore {
             let mut by_partition = BTreeMap::<i64, Vec<Row>>::new();
             for (key, partition) in keys
                 .iter()
-                .filter_map(|key| Some((*key, partitions.of(*key)?)))
+                .filter_map(|key| Some((*key, partitions.containing(*key)?)))
             {
                 by_partition
                     .entry(partition.id)
@@ -197,7 +197,7 @@ impl HistoryStore {
         access: Access,
         mut work: impl FnMut(&mut dyn Database, Scope) -> Result<T>,
     ) -> Result<T> {
-        let began = Instant::now();
+        let started = Instant::now();
         let result = self.transact(access, |database, current| {
             if current.all().iter().any(|partition| partition.id == id) {
                 work(database, Scope::Partition(id))
@@ -207,7 +207,7 @@ impl HistoryStore {
         });
         if access != Access::Read {
             // SQLite's lock is not fair. This leaves it to the recorders for half of the time.
-            pause(began.elapsed());
+            pause(started.elapsed());
         }
         result
     }
@@ -244,11 +244,11 @@ impl HistoryStore {
                 delete(database, scope, &[&sql], chunk)
             })?;
         }
-        let began = Instant::now();
+        let started = Instant::now();
         loop {
             match self.database.purge(id) {
                 Ok(true) | Err(HistoryError::PartitionMissing(_)) => return Ok(()),
-                Ok(false) if began.elapsed() >= COMMAND_TIMEOUT => {
+                Ok(false) if started.elapsed() >= COMMAND_TIMEOUT => {
                     return Err(HistoryError::NotPurged);
                 }
                 Ok(false) => pause(PURGE_INTERVAL),

@@ -71,7 +71,7 @@ impl Partitions {
     }
 
     /// Returns the partition of a key, or `None` if that has been removed.
-    pub fn of(&self, key: Uuid) -> Option<Partition> {
+    pub fn containing(&self, key: Uuid) -> Option<Partition> {
         Some(self.0[self.count_until(key::time(key)).checked_sub(1)?])
     }
 

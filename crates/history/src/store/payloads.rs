@@ -19,7 +19,7 @@ impl HistoryStore {
             let mut by_partition = BTreeMap::<i64, Vec<Value>>::new();
             for (event, partition) in events
                 .iter()
-                .filter_map(|event| Some((*event, partitions.of(*event)?)))
+                .filter_map(|event| Some((*event, partitions.containing(*event)?)))
             {
                 by_partition
                     .entry(partition.id)
@@ -41,7 +41,7 @@ impl HistoryStore {
     /// Adds the payload of an event that was recorded as a pointer. Does nothing if the event is not in the store.
     pub(crate) fn add_payload(&mut self, message: &Message) -> Result<()> {
         let event = Received::read(message).map_err(|_| HistoryError::Damaged)?;
-        let key = key::of(&event.context);
+        let key = key::from_context(&event.context);
         // Compressing takes long, and must not hold up other writers.
         let rows = vec![row![
             key,
@@ -54,7 +54,7 @@ impl HistoryStore {
         self.database.check_space()?;
         self.transact(Access::Write, |database, partitions| {
             let Some(scope) = partitions
-                .of(key)
+                .containing(key)
                 .map(|partition| Scope::Partition(partition.id))
             else {
                 return Ok(());

@@ -67,7 +67,7 @@ impl HistoryStore {
         filter: &RejectionFilter,
         limit: usize,
     ) -> Result<(Vec<Json>, u64)> {
-        let given = [
+        let filters = [
             ("delivery", filter.delivery.map(Value::from)),
             ("source", filter.source.as_deref().map(Value::from)),
             (
@@ -75,7 +75,7 @@ impl HistoryStore {
                 filter.status.map(|status| i64::from(status).into()),
             ),
         ];
-        let (columns, parameters): (Vec<_>, Vec<_>) = given
+        let (columns, parameters): (Vec<_>, Vec<_>) = filters
             .into_iter()
             .filter_map(|(column, value)| Some((column, value?)))
             .unzip();

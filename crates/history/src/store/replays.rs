@@ -145,10 +145,10 @@ impl HistoryStore {
     }
 
     /// Cancels a job unless it has ended. Returns the job, if there is one.
-    pub fn cancel_replay(&mut self, id: u64, who: &str, now: u64) -> Result<Option<Replay>> {
+    pub fn cancel_replay(&mut self, id: u64, actor: &str, now: u64) -> Result<Option<Replay>> {
         let sql = "UPDATE {replays} SET cancelled_at = $2, cancelled_by = $3 WHERE id = $1 AND cancelled_at = 0 AND finished_at = 0";
         self.in_catalog(Access::Write, |database| {
-            database.query(Scope::Catalog, sql, &row![id, now, who].0)
+            database.query(Scope::Catalog, sql, &row![id, now, actor].0)
         })?;
         self.replay(id)
     }
@@ -164,7 +164,7 @@ impl HistoryStore {
             for row in database.query(Scope::Catalog, sql, &parameters.0)? {
                 let key = row.key(0)?;
                 let destination = row.text(1)?.to_owned();
-                let Some(partition) = partitions.of(key) else {
+                let Some(partition) = partitions.containing(key) else {
                     continue;
                 };
                 let Some(event) = summaries(database, partition.scope(), &[key])?.pop() else {

@@ -128,7 +128,7 @@ impl Lookup<'_> {
     pub fn find(&mut self, id: &str, within: &Filter) -> Result<Vec<EventRecords>> {
         let mut found = self.with_id(id, within, (None, None))?;
         if let Ok(delivery) = id.parse::<Uuid>()
-            && let Some(partition) = self.partitions.of(delivery)
+            && let Some(partition) = self.partitions.containing(delivery)
         {
             let message = summaries(self.database, partition.scope(), &[delivery])?.pop();
             let rows = self.database.query(
@@ -231,7 +231,10 @@ impl Lookup<'_> {
     }
 
     fn query(&mut self, event: Uuid, sql: &str) -> Result<Vec<Row>> {
-        let partition = self.partitions.of(event).ok_or(HistoryError::Damaged)?;
+        let partition = self
+            .partitions
+            .containing(event)
+            .ok_or(HistoryError::Damaged)?;
         self.database
             .query(partition.scope(), sql, &[Value::from(event)])
     }
@@ -257,11 +260,11 @@ impl Lookup<'_> {
         for row in self.query(message.delivery, sql)? {
             let latency = std::time::Duration::from_micros(row.unsigned(4)?);
             let kind = row.text(1)?;
-            let (what, replay) = kind.split_once(' ').unwrap_or((kind, ""));
+            let (base_kind, replay) = kind.split_once(' ').unwrap_or((kind, ""));
             steps.push(TimelineEntry {
                 // The worker's clock may be behind the gateway's.
                 at: row.unsigned::<u64>(0)?.max(message.received_at),
-                what: what.to_owned(),
+                what: base_kind.to_owned(),
                 replay: replay.parse().ok(),
                 delivery: None,
                 sender: None,
@@ -281,9 +284,9 @@ impl Lookup<'_> {
             ("received", 0, Some(message.delivery)),
             ("queued", queued_at, None),
         ]
-        .map(|(what, at, delivery)| TimelineEntry {
+        .map(|(base_kind, at, delivery)| TimelineEntry {
             at: at.max(message.received_at),
-            what: what.into(),
+            what: base_kind.into(),
             sender: delivery
                 .and(payload.as_ref())
                 .and_then(|payload| payload.sender),

@@ -239,11 +239,11 @@ struct KeyedRecord<'a> {
 
 impl<'a> KeyedRecord<'a> {
     /// Returns `None` for a message that is not in the gateway's format.
-    fn of(record: &'a Record) -> Option<Self> {
+    fn from_record(record: &'a Record) -> Option<Self> {
         let (key, tenant, event) = match record {
             Record::Event(event) => {
                 let event = Received::read_unresolved(&event.message).ok()?;
-                (key::of(&event.context), event.tenant, Some(event))
+                (key::from_context(&event.context), event.tenant, Some(event))
             }
             Record::Delivery(delivery) => (delivery.delivery, tenant_of(delivery), None),
             Record::Step { event, tenant, .. } => (*event, tenant.as_str(), None),
@@ -260,7 +260,10 @@ impl<'a> KeyedRecord<'a> {
 impl HistoryStore {
     /// Stores records, except those that have been erased or whose partition has been removed.
     pub fn write(&mut self, records: &[Record]) -> Result<()> {
-        let records: Vec<_> = records.iter().filter_map(KeyedRecord::of).collect();
+        let records: Vec<_> = records
+            .iter()
+            .filter_map(KeyedRecord::from_record)
+            .collect();
         let keys = || records.iter().map(|record| record.key);
         let Some((lowest, highest)) = keys().min().zip(keys().max()) else {
             return Ok(());
@@ -278,7 +281,7 @@ impl HistoryStore {
             } in &records
             {
                 let Some(partition) = partitions
-                    .of(*key)
+                    .containing(*key)
                     .filter(|_| !erasures.covers(tenant, *key))
                 else {
                     continue;

@@ -171,7 +171,7 @@ contract! {
     fn rejections_are_listed_newest_first_with_their_total(site) {
         let (mut store, acme) = (site.store(), Sample::new("", 0));
         let beta = Sample { source: "beta/orders", ..acme.clone() };
-        let all = [acme.again(1, 401), acme.again(2, 0), beta.again(3, 401), acme.again(4, 429)];
+        let all = [acme.redelivery(1, 401), acme.redelivery(2, 0), beta.redelivery(3, 401), acme.redelivery(4, 429)];
         for (day, delivery) in (1..).zip(&all) {
             store.write(&[Record::Delivery(delivery.clone())]).unwrap();
             store.maintain(RETENTION, START + 2 * day * DAY).unwrap();

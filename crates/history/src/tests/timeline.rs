@@ -31,7 +31,7 @@ contract! {
     fn any_of_its_ids_finds_the_whole_timeline(site) {
         let id = format!("evt~{}", "ab".repeat(32));
         let event = Sample { context: json!({ "id": "evt" }), ..Sample::new(&id, 10) };
-        let (refused, duplicate) = (event.again(5, 429), event.again(3 * DAY, 0));
+        let (refused, duplicate) = (event.redelivery(5, 429), event.redelivery(3 * DAY, 0));
         let mut store = site.store();
         store.write(&[Record::Delivery(refused.clone()), event.record(), event.step(2, Failed, "app", "no\0\x1b"), event.step(3, Parked, "app", "")]).unwrap();
         store.maintain(RETENTION, START + 2 * DAY).unwrap();
@@ -52,10 +52,10 @@ contract! {
         let first = Sample::new("1", 0);
         let redelivered = Sample { context: json!({ "effect": "another" }), ..Sample::new("1", 20) };
         let foreign = Sample { source: "beta/orders", ..Sample::new("1", 40) };
-        let forged = Sample::new("", 0).again(50, 401);
+        let forged = Sample::new("", 0).redelivery(50, 401);
         let mut store = site.store();
-        store.write(&[first.record(), redelivered.record(), foreign.record(), Record::Delivery(first.again(30, 0))]).unwrap();
-        store.write(&[forged.clone(), Sample::new("", 0).again(51, 401), Sample::new("2", 0).again(60, 503)].map(Record::Delivery)).unwrap();
+        store.write(&[first.record(), redelivered.record(), foreign.record(), Record::Delivery(first.redelivery(30, 0))]).unwrap();
+        store.write(&[forged.clone(), Sample::new("", 0).redelivery(51, 401), Sample::new("2", 0).redelivery(60, 503)].map(Record::Delivery)).unwrap();
         let mut outlines = |id: &str| timelines(&mut store, id).iter().map(outline).collect::<Vec<_>>();
         assert_eq!(outlines("1"), ["received queued", "received queued duplicate", "received queued"]);
         assert_eq!(outlines(&redelivered.delivery.to_string()), ["received queued duplicate"]);
@@ -127,7 +127,7 @@ contract! {
         let records = [erased.record(), erased.step(1, Failed, "app", "erased-response"), kept.record(), foreign.record()];
         let (mut store, _other_process) = (site.store(), site.store());
         store.write(&records).unwrap();
-        store.write(&[Record::Delivery(erased.again(5, 0))]).unwrap();
+        store.write(&[Record::Delivery(erased.redelivery(5, 0))]).unwrap();
         assert_eq!(is_on_disk(site, "erased-"), site.location.directory().is_some());
         assert_eq!(store.erase_event("erased-id", &Filter::default(), START).unwrap(), 1);
         store.write(&records).unwrap();
@@ -139,7 +139,7 @@ contract! {
 
     fn erasing_by_a_delivery_id_removes_more_duplicates_than_a_timeline_shows(site) {
         let (event, mut store) = (Sample::new("a", 0), site.store());
-        let duplicates: Vec<_> = (1..1200).map(|after| event.again(after, 0)).collect();
+        let duplicates: Vec<_> = (1..1200).map(|after| event.redelivery(after, 0)).collect();
         store.write(&duplicates.iter().cloned().map(Record::Delivery).chain([event.record()]).collect::<Vec<_>>()).unwrap();
         assert_eq!(store.erase_event(&duplicates[1100].delivery.to_string(), &Filter::default(), START).unwrap(), 1);
         assert!(timelines(&mut store, "a").is_empty());
@@ -153,7 +153,7 @@ contract! {
             store.write(&batch.iter().map(Sample::record).collect::<Vec<_>>()).unwrap();
             store.maintain(RETENTION, START + 2 * day * DAY).unwrap();
         }
-        store.write(&[Record::Delivery(events[0].again(1500, 429))]).unwrap();
+        store.write(&[Record::Delivery(events[0].redelivery(1500, 429))]).unwrap();
         let mut progress = Vec::new();
         assert_eq!(store.erase_tenant("acme", START + 2000, |erased| progress.push(erased)).unwrap(), 1100);
         store.write(&[events[0].record(), Sample::new("later", 2001).record()]).unwrap();

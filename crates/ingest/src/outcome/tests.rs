@@ -18,7 +18,7 @@ fn response(status: Option<u16>) -> Response {
 
 /// Compares the response of every outcome with a snapshot.
 #[test]
-fn every_outcome_has_one_answer() {
+fn every_outcome_has_one_response() {
     let rejected = [
         RejectKind::MissingSignature,
         RejectKind::BadSignature,
@@ -50,9 +50,9 @@ fn every_outcome_has_one_answer() {
                 .next()
                 .unwrap_or_default()
                 .to_owned();
-            let answer = outcome.answer(None);
-            let body = String::from_utf8_lossy(&answer.body).into_owned();
-            format!("{name}: {} {:?} {body}\n", answer.status, answer.headers)
+            let reply = outcome.into_response(None);
+            let body = String::from_utf8_lossy(&reply.body).into_owned();
+            format!("{name}: {} {:?} {body}\n", reply.status, reply.headers)
         })
         .collect();
     insta::assert_snapshot!(table);
@@ -60,15 +60,15 @@ fn every_outcome_has_one_answer() {
 
 #[test]
 fn a_duplicate_gets_the_first_body_and_headers_and_a_status_that_was_asked_for() {
-    let duplicate = |status| Outcome::Duplicate(response(status)).answer(None);
+    let duplicate = |status| Outcome::Duplicate(response(status)).into_response(None);
     let plain = duplicate(None);
     assert_eq!((plain.status, &plain.body[..]), (200, b"first".as_slice()));
     let empty = duplicate(Some(204));
     assert_eq!((empty.status, empty.body.len()), (204, 0));
-    for answer in [plain, empty] {
-        assert!(answer.headers.contains(&("x-first".into(), "yes".into())));
+    for reply in [plain, empty] {
+        assert!(reply.headers.contains(&("x-first".into(), "yes".into())));
         assert!(
-            answer
+            reply
                 .headers
                 .contains(&("hookgate-duplicate".into(), "true".into()))
         );
@@ -77,7 +77,8 @@ fn a_duplicate_gets_the_first_body_and_headers_and_a_status_that_was_asked_for()
 
 #[test]
 fn temporary_outcomes_become_503_where_the_provider_takes_their_status_as_final() {
-    let status = |on: Option<&[&str]>, outcome: Outcome| outcome.answer(Some(&manifest(on))).status;
+    let status =
+        |on: Option<&[&str]>, outcome: Outcome| outcome.into_response(Some(&manifest(on))).status;
     assert_eq!(status(None, Outcome::InFlight), 409);
     assert_eq!(status(Some(&["5xx"]), Outcome::InFlight), 503);
     assert_eq!(status(Some(&["5xx", "409"]), Outcome::InFlight), 409);

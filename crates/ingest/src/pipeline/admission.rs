@@ -25,7 +25,7 @@ impl<B: Backend> Acceptor<B> {
     /// are rejected if a limit has been reached.
     pub(super) async fn admit<L>(
         &self,
-        look: impl FnOnce() -> L,
+        get_claim: impl FnOnce() -> L,
         pending: &PendingEvent,
     ) -> StepResult
     where
@@ -37,7 +37,7 @@ impl<B: Backend> Acceptor<B> {
             return StepResult::Continue;
         }
         let now = self.clock.wall_ms();
-        let claim = match timeout(self.timing.claim_timeout, look()).await {
+        let claim = match timeout(self.timing.claim_timeout, get_claim()).await {
             Ok(Ok(claim)) => claim,
             // Continue: the claim step will find out whether this source has to send without the claim store.
             _ if source.policy.claim_outage == ClaimOutage::Forward => return StepResult::Continue,
@@ -81,7 +81,7 @@ impl<B: Backend> Acceptor<B> {
         if source.quota.is_backlog_full() {
             Some(OverloadLimit::Backlog)
         } else {
-            (!self.pressure.takes(&source.tenant)).then_some(OverloadLimit::Pressure)
+            (!self.pressure.admits(&source.tenant)).then_some(OverloadLimit::Pressure)
         }
     }
 
@@ -91,7 +91,7 @@ impl<B: Backend> Acceptor<B> {
             (limit, fastrand::u64(RETRY_AFTER))
         } else {
             let wait = source.quota.take().err()?;
-            self.pressure.give_back(&source.tenant);
+            self.pressure.release(&source.tenant);
             (OverloadLimit::Rate, retry_after(wait))
         };
         if !source.policy.spills {

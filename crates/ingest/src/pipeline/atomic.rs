@@ -18,10 +18,10 @@ use crate::outcome::Outcome;
 impl<B: Backend> Acceptor<B> {
     /// Accepts an event, unless it is a duplicate or is rejected under backpressure.
     pub(super) async fn accept(&self, atomic: &B::Atomic, pending: &PendingEvent) -> StepResult {
-        let look = || atomic.look(pending.key.claim_key());
-        match self.admit(look, pending).await {
+        let get_claim = || atomic.get_claim(pending.key.claim_key());
+        match self.admit(get_claim, pending).await {
             StepResult::Continue => {}
-            ended => return ended,
+            finished => return finished,
         }
         if let Err(outcome) = self.messages.upload(pending).await {
             return StepResult::Finished(outcome);
@@ -86,11 +86,11 @@ impl<B: Backend> Acceptor<B> {
             if Instant::now() >= pending.deadline {
                 return StepResult::Finished(Outcome::InFlight);
             }
-            let asked = ReopenRequest {
+            let request = ReopenRequest {
                 generation: found.generation,
                 queue: Some(atomic.queue_name().to_owned()),
             };
-            match atomic.forget(pending.key.claim_key(), &asked).await {
+            match atomic.forget(pending.key.claim_key(), &request).await {
                 Ok(true) => self.identifier.record_redelivery(pending),
                 Ok(false) => {}
                 Err(error) => return StepResult::Finished(self.outages.store_failed(&error)),

@@ -76,8 +76,8 @@ impl Authenticator {
         self.telemetry
             .step(&source.metrics, Step::Authenticate, started.elapsed());
         let result = result.map_err(|fault| self.plugin_failed(source, ready, delivery, &fault))?;
-        if let Some((secret, place)) = &result.key {
-            self.telemetry.key_matched(&source.metrics, secret, *place);
+        if let Some((secret, index)) = &result.key {
+            self.telemetry.key_matched(&source.metrics, secret, *index);
         }
         match result.verdict {
             Verdict::Respond(_) if !self.allows_handshake(source) => {
@@ -105,7 +105,7 @@ impl Authenticator {
                 Err(self.reject_misconfigured(source, delivery, &rejection.reason))
             }
             Verdict::Reject(rejection) => {
-                let hints = || RejectHints::of(rejection.kind, ready, delivery, result.fuel);
+                let hints = || RejectHints::new(rejection.kind, ready, delivery, result.fuel);
                 Err(self.log.reject_with(
                     source,
                     delivery,
@@ -158,10 +158,10 @@ impl Authenticator {
         let mut fetches = 0;
         loop {
             let now = || self.clock.monotonic();
-            let asked = self
-                .offload
-                .ask(&source.tenant, ready, delivery, deadline, now);
-            let result = asked.await.map_err(|_| {
+            let call_result =
+                self.offload
+                    .call_plugin(&source.tenant, ready, delivery, deadline, now);
+            let result = call_result.await.map_err(|_| {
                 let reason = "the tenant's other large or expensive deliveries kept its plugin threads busy \
                     until the response deadline";
                 self.log.reject_temporarily(source, delivery, "plugins-busy", reason)
@@ -206,10 +206,10 @@ impl Authenticator {
             return true;
         }
         self.telemetry.rejected(&source.metrics, "handshake-rate");
-        if let Some(line) = source.metrics.refused("handshake-rate") {
+        if let Some(line) = source.metrics.record_rejection("handshake-rate") {
             tracing::info!(
                 target: target::PIPELINE,
-                left_out = line.left_out,
+                left_out = line.suppressed,
                 "too many handshakes: the source's rate limit was exceeded"
             );
         }

@@ -43,7 +43,7 @@ impl Drop for DetachOnDrop {
         // If there is no runtime any more, the process is exiting and the work is discarded.
         if let (Some(work), Ok(runtime)) = (self.0.take(), Handle::try_current()) {
             match LogContext::current() {
-                Some(about) => runtime.spawn(about.during(work)),
+                Some(context) => runtime.spawn(context.during(work)),
                 None => runtime.spawn(work),
             };
         }
@@ -60,7 +60,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn work_that_nobody_waits_for_any_more_goes_on() {
+    async fn work_continues_after_its_waiter_is_dropped() {
         let go = Arc::new(Notify::new());
         let done = oneshot::channel();
         let wait = Arc::clone(&go);
@@ -80,19 +80,19 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_goes_on_alone_is_about_the_same_delivery() {
-        let about = LogContext {
+    async fn detached_work_keeps_its_delivery_context() {
+        let context = LogContext {
             sender: None,
             tenant: Name::new("acme").unwrap(),
             source: Name::new("gh").unwrap(),
             delivery: uuid::Uuid::nil(),
         };
-        let (sender, said) = oneshot::channel();
+        let (sender, receiver) = oneshot::channel();
         let work = DetachOnDrop::new(async move {
-            let _ = sender.send(LogContext::current().map(|about| about.to_string()));
+            let _ = sender.send(LogContext::current().map(|context| context.to_string()));
         });
-        about.clone().during(async move { drop(work) }).await;
-        assert_eq!(said.await.unwrap(), Some(about.to_string()));
+        context.clone().during(async move { drop(work) }).await;
+        assert_eq!(receiver.await.unwrap(), Some(context.to_string()));
     }
 
     #[tokio::test]

@@ -48,7 +48,7 @@ impl<B: Backend> Gateway<B> {
             event,
             verified: result.verified,
             arrived,
-            hold: Arc::new(()),
+            resource: Arc::new(()),
         };
         let pending = self
             .identifier

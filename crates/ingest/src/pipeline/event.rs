@@ -46,7 +46,7 @@ pub(super) struct PendingEvent {
     pub(super) deadline: Instant,
     /// Set for a large or spilled event, whose message is not built from the request for each attempt.
     pub(super) prepared: Option<Arc<PreparedMessage>>,
-    pub(super) _hold: DeliveryResource,
+    pub(super) _resource: DeliveryResource,
 }
 
 /// A message that was built before the event's claim.
@@ -96,7 +96,7 @@ impl PendingEvent {
             plugin: manifest.map_or("", |manifest| &manifest.name),
             plugin_version: manifest.map_or("", |manifest| &manifest.version),
             generation: grant.generation,
-            effect: self.key.effect(
+            idempotency_key: self.key.idempotency_key(
                 counts.then_some(self.fingerprint),
                 grant.generation,
                 self.by_content.then_some(grant.first_at),
@@ -112,7 +112,7 @@ impl PendingEvent {
             hidden_parameters: ready.map_or(&[], |ready| &ready.identity.hidden_parameters),
             tokens: &self.tokens,
             sender: self.sender,
-            trace: hookgate_trace::Trace::of(self.delivery.id),
+            trace: hookgate_trace::Trace::for_delivery(self.delivery.id),
             tenant_version: self.source.tenant_version,
         }
     }

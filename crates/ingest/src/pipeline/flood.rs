@@ -39,9 +39,9 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_call_without_a_turn_is_delayed_but_not_dropped() {
         let gate = FloodGate::new(1);
-        let began = Instant::now();
-        assert_eq!(gate.run(|| began.elapsed()).await, Duration::ZERO);
+        let started_at = Instant::now();
+        assert_eq!(gate.run(|| started_at.elapsed()).await, Duration::ZERO);
         let _taken = gate.0.acquire().await;
-        assert_eq!(gate.run(|| began.elapsed()).await, MAX_WAIT);
+        assert_eq!(gate.run(|| started_at.elapsed()).await, MAX_WAIT);
     }
 }

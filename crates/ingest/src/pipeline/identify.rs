@@ -11,7 +11,7 @@ use std::time::Duration;
 use data_encoding::HEXLOWER;
 use hookgate_backend::delivery::identity::event_id;
 use hookgate_backend::delivery::message::Flags;
-use hookgate_backend::delivery::url::in_told_order;
+use hookgate_backend::delivery::url::in_configured_order;
 use hookgate_backend::delivery::{
     Delivery, Event, EventId, EventKey, EventPart, Fingerprint, Identity, RejectKind, Response,
     Verification, redact,
@@ -49,7 +49,7 @@ pub(super) struct AuthenticatedDelivery {
     pub(super) event: Event,
     pub(super) verified: Verification,
     pub(super) arrived: Instant,
-    pub(super) hold: DeliveryResource,
+    pub(super) resource: DeliveryResource,
 }
 
 /// Derives event keys, and tells duplicates from other events.
@@ -91,7 +91,7 @@ impl Identifier {
             mut event,
             verified,
             arrived,
-            hold,
+            resource,
         } = authenticated;
         let policy = &source.policy;
         let rules = &ready.identity;
@@ -110,13 +110,13 @@ impl Identifier {
             // Like an id, a very long key is replaced by its digest.
             event.ordering_key = event_id(&chosen).map(String::from);
         }
-        let given = event.id.as_deref().filter(|_| !rules.id_per_attempt);
+        let provided_id = event.id.as_deref().filter(|_| !rules.id_per_attempt);
         let is_single = delivers_repeats
-            || (given.is_none() && !has_content(&delivery, &event, &verified, rules));
+            || (provided_id.is_none() && !has_content(&delivery, &event, &verified, rules));
         let id = if is_single {
             event_id(&delivery.id.to_string())
         } else {
-            given.and_then(event_id)
+            provided_id.and_then(event_id)
         };
         let (fingerprint, content) = content(&delivery, &event, &verified, rules);
         let delivery = redact::maskable(delivery, &verified);
@@ -132,12 +132,12 @@ impl Identifier {
             ),
         };
         let key = EventKey::new(source.tenant.clone(), source.name.clone(), identity);
-        let given = event.response.clone();
+        let provided_id = event.response.clone();
         let status = ready.plugin.manifest().accepted_status;
         let mut pending = PendingEvent {
             source: Arc::clone(source),
             group: key.group_id(policy.ordering, event.ordering_key.as_deref()),
-            response: given.unwrap_or_else(|| default_response(&key, &delivery, status)),
+            response: provided_id.unwrap_or_else(|| default_response(&key, &delivery, status)),
             fingerprint,
             content,
             by_content,
@@ -156,7 +156,7 @@ impl Identifier {
             key,
             sender: self.log.recorded_sender(source),
             prepared: None,
-            _hold: hold,
+            _resource: resource,
         };
         pending.flags.same_content =
             rules.unsigned.contains(&EventPart::Id) && self.is_under_other_id(&pending);
@@ -188,7 +188,7 @@ impl Identifier {
                     "other large bodies are using the memory for base64",
                 )
             })?;
-            authenticated.hold = Arc::new((authenticated.hold, copy));
+            authenticated.resource = Arc::new((authenticated.resource, copy));
         }
         authenticated.arrived = Instant::now();
         let identifier = Arc::clone(self);
@@ -292,7 +292,7 @@ impl Identifier {
     /// because of its id, so it is also counted and logged as a warning.
     pub(super) fn duplicate(&self, pending: &PendingEvent, claim: Claim) -> Outcome {
         let id = pending.event.id.as_deref().unwrap_or("none");
-        if pending.content.is_of(&claim) {
+        if pending.content.matches_claim(&claim) {
             tracing::debug!(
                 target: target::PIPELINE,
                 id, event = pending.key.public_id(), "a duplicate, not sent"
@@ -339,7 +339,7 @@ impl PendingEvent {
 
     /// Returns whether a claim record belongs to a different event that has the same id.
     pub(super) fn is_other_than(&self, claim: &Claim) -> bool {
-        self.source.policy.same_id != SameIdPolicy::Alone && !self.content.is_of(claim)
+        self.source.policy.same_id != SameIdPolicy::Alone && !self.content.matches_claim(claim)
     }
 }
 
@@ -356,8 +356,8 @@ fn has_content(
         return true;
     }
     let has_query = delivery.query().is_some_and(|query| {
-        let configured = rules.told_query.as_deref();
-        let query = in_told_order(configured, query);
+        let configured = rules.public_url_query.as_deref();
+        let query = in_configured_order(configured, query);
         let query = redact::query(query, &verified.tokens, &rules.hidden_parameters);
         let constant = configured.unwrap_or_default();
         query.split('&').any(|parameter| {
@@ -390,7 +390,8 @@ fn content(
     // it.
     let is_whole = verified.content.is_none();
     let query = delivery.query().filter(|_| is_whole);
-    let query = query.map(|came| in_told_order(rules.told_query.as_deref(), came));
+    let query =
+        query.map(|received| in_configured_order(rules.public_url_query.as_deref(), received));
     let query = query.map(|query| redact::query(query, &verified.tokens, &rules.hidden_parameters));
     let query = query.filter(|query| !query.is_empty());
     let rest = Some(delivery.rest.as_str()).filter(|rest| is_whole && !rest.is_empty());
@@ -402,7 +403,7 @@ fn content(
         && rules.content_headers.is_empty();
     let body = crypto::sha256(&delivery.body);
     if is_plain {
-        let (digest, of_version_1) = match event.extra.as_slice() {
+        let (digest, version_1) = match event.extra.as_slice() {
             [] => (body, None),
             extra => (
                 with_extra(&delivery.body, extra),
@@ -411,7 +412,7 @@ fn content(
         };
         let content = ContentDigests {
             digest: HEXLOWER.encode(&digest),
-            of_version_1,
+            version_1,
         };
         return (Fingerprint(digest), content);
     }
@@ -448,14 +449,14 @@ fn content(
     let fingerprint = Fingerprint(digest.finish());
     // Version 1 records store only the digest of the raw body. If the method, path or query is also content, use an
     // empty digest, which matches no such record.
-    let of_version_1 = if has_more {
+    let version_1 = if has_more {
         String::new()
     } else {
         HEXLOWER.encode(&body)
     };
     let content = ContentDigests {
         digest: fingerprint.hex(),
-        of_version_1: Some(of_version_1),
+        version_1: Some(version_1),
     };
     (fingerprint, content)
 }

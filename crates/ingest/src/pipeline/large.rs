@@ -102,12 +102,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_large_copy_waits_for_room_and_a_small_one_does_not() {
+    fn a_large_copy_waits_for_capacity_and_a_small_one_does_not() {
         let budget = CopyBudget::default();
         let reserve = |bytes| budget.reserve(bytes).now_or_never();
-        let held = reserve(MAX_LARGE_BODY).unwrap();
+        let reservation = reserve(MAX_LARGE_BODY).unwrap();
         assert!(reserve(MAX_MESSAGE + 1).is_none() && reserve(MAX_MESSAGE).is_some());
-        drop(held);
+        drop(reservation);
         assert!(reserve(MAX_MESSAGE + 1).is_some());
     }
 }

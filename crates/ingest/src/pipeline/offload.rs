@@ -29,15 +29,15 @@ use crate::tenants::ReadySource;
 /// threads.
 const LARGE: usize = 128 << 10;
 /// The fuel consumption from which a plugin call counts as slow. This is about one millisecond of computation.
-const LONG: u64 = 1_000_000;
+const SLOW_CALL_FUEL: u64 = 1_000_000;
 /// How long a source's plugin calls are offloaded after a slow call. A sender that triggers slow calls on purpose can
 /// therefore block a runtime thread for only one call per period.
-const REMEMBERED: Duration = Duration::from_mins(1);
+const OFFLOAD_PERIOD: Duration = Duration::from_mins(1);
 
 /// Returns whether a call was so slow that the source's next calls may be slow too.
 fn was_long(handled: &Result<CallResult, PluginFault>) -> bool {
     match handled {
-        Ok(handled) => handled.fuel >= LONG,
+        Ok(handled) => handled.fuel >= SLOW_CALL_FUEL,
         Err(fault) => matches!(
             fault,
             PluginFault::OutOfFuel { .. }
@@ -53,7 +53,7 @@ pub(super) struct OffloadPool {
     /// Each tenant has separate permits for bodies that exceed a message, so that its other deliveries do not wait for them.
     tenants: DashMap<(Name, bool), Arc<Semaphore>>,
     /// The maximum number of concurrent offloaded calls per tenant.
-    each: usize,
+    permits_per_tenant: usize,
     flood: FloodGate,
 }
 
@@ -63,7 +63,7 @@ impl Default for OffloadPool {
         let each = (cores / 2).max(1);
         Self {
             tenants: DashMap::new(),
-            each,
+            permits_per_tenant: each,
             flood: FloodGate::new(each),
         }
     }
@@ -74,7 +74,7 @@ impl OffloadPool {
     /// the tenant's permits and runs on a blocking thread.
     ///
     /// This method is cancel safe: a call that has started runs to completion and holds its permit until then.
-    pub(super) async fn ask(
+    pub(super) async fn call_plugin(
         &self,
         tenant: &Name,
         ready: &ReadySource,
@@ -103,7 +103,7 @@ impl OffloadPool {
             .is_ok_and(|handled| matches!(handled.verdict, Verdict::Reject(_)));
         ready.rejections.record(is_rejected, || millis(now()));
         if was_long(&handled) && delivery.body.len() <= MAX_MESSAGE {
-            let until = u64::try_from((now() + REMEMBERED).as_millis()).unwrap_or(u64::MAX);
+            let until = u64::try_from((now() + OFFLOAD_PERIOD).as_millis()).unwrap_or(u64::MAX);
             ready.long_until.store(until, Ordering::Relaxed);
         }
         Ok(handled)
@@ -118,12 +118,14 @@ impl OffloadPool {
         deadline: Instant,
     ) -> Result<Result<CallResult, PluginFault>, Outcome> {
         let key = (tenant.clone(), delivery.body.len() > MAX_MESSAGE);
-        let known = self.tenants.get(&key).map(|places| Arc::clone(&places));
-        let places = known.unwrap_or_else(|| {
-            let places = self.tenants.entry(key);
-            Arc::clone(&places.or_insert_with(|| Arc::new(Semaphore::new(self.each))))
+        let known = self.tenants.get(&key).map(|permits| Arc::clone(&permits));
+        let permits = known.unwrap_or_else(|| {
+            let permits = self.tenants.entry(key);
+            Arc::clone(
+                &permits.or_insert_with(|| Arc::new(Semaphore::new(self.permits_per_tenant))),
+            )
         });
-        let Ok(Ok(place)) = timeout_at(deadline, places.acquire_owned()).await else {
+        let Ok(Ok(permit)) = timeout_at(deadline, permits.acquire_owned()).await else {
             return Err(Outcome::Unavailable);
         };
         let plugin = Arc::clone(&ready.plugin);
@@ -137,7 +139,7 @@ impl OffloadPool {
             if size > MAX_MESSAGE && matches!(handled, Err(PluginFault::WallClock { .. })) {
                 handled = call();
             }
-            drop(place);
+            drop(permit);
             handled
         })
         .await
@@ -201,8 +203,8 @@ mod tests {
             setup: &Arc<SourceSetup>,
         ) -> Result<CallResult, PluginFault> {
             self.ran_on.lock().unwrap().push(current().id());
-            let about = LogContext::current().map(|about| about.to_string());
-            self.about.lock().unwrap().push(about);
+            let context = LogContext::current().map(|context| context.to_string());
+            self.about.lock().unwrap().push(context);
             if delivery.body.len() >= LARGE {
                 self.ends.lock().unwrap().recv().unwrap();
             }
@@ -214,13 +216,13 @@ mod tests {
         }
     }
 
-    fn says() -> FakePlugin {
+    fn fake_plugin() -> FakePlugin {
         let verdict = Ok(Verdict::Accept(event("e1")));
-        FakePlugin::of(r#"{"v":1,"name":"acme","version":"1"}"#, verdict)
+        FakePlugin::with_manifest(r#"{"v":1,"name":"acme","version":"1"}"#, verdict)
     }
 
     fn ready(fuel: u64) -> (ReadySource, Arc<Computes>, std::sync::mpsc::Sender<()>) {
-        ready_with(says(), fuel)
+        ready_with(fake_plugin(), fuel)
     }
 
     fn ready_with(
@@ -228,7 +230,7 @@ mod tests {
         fuel: u64,
     ) -> (ReadySource, Arc<Computes>, std::sync::mpsc::Sender<()>) {
         let rules = (policy(), IdentityRules::default());
-        let source = source("t", &Arc::new(says()), &Telemetry::default(), rules);
+        let source = source("t", &Arc::new(fake_plugin()), &Telemetry::default(), rules);
         let (end, ends) = channel();
         let plugin = Arc::new(Computes {
             plain,
@@ -244,17 +246,17 @@ mod tests {
         (ready, plugin, end)
     }
 
-    async fn ask(
+    async fn call_plugin(
         offload: &OffloadPool,
         tenant: &str,
         ready: &ReadySource,
         body: usize,
         at: u64,
     ) -> bool {
-        asked(offload, tenant, ready, (body, HeaderMap::new()), at).await
+        call_result(offload, tenant, ready, (body, HeaderMap::new()), at).await
     }
 
-    async fn asked(
+    async fn call_result(
         offload: &OffloadPool,
         tenant: &str,
         ready: &ReadySource,
@@ -273,8 +275,10 @@ mod tests {
         let tenant = Name::new(tenant).unwrap();
         let deadline = Instant::now() + Duration::from_millis(500);
         let now = || Duration::from_secs(at);
-        let asked = offload.ask(&tenant, ready, &delivery, deadline, now).await;
-        matches!(asked, Ok(Ok(_)))
+        let result = offload
+            .call_plugin(&tenant, ready, &delivery, deadline, now)
+            .await;
+        matches!(result, Ok(Ok(_)))
     }
 
     /// The test runtime has a single thread, so a call that was not offloaded would block everything else.
@@ -287,14 +291,18 @@ mod tests {
             kind: RejectKind::BadSignature,
             reason: "forged".into(),
         });
-        flooded.plugin = Arc::new(FakePlugin::of(
+        flooded.plugin = Arc::new(FakePlugin::with_manifest(
             r#"{"v":1,"name":"acme","version":"1"}"#,
             Ok(verdict),
         ));
-        let is_immediate = |ready, at| ask(&offload, "t", ready, 1, at).now_or_never().is_some();
+        let is_immediate = |ready, at| {
+            call_plugin(&offload, "t", ready, 1, at)
+                .now_or_never()
+                .is_some()
+        };
         assert!(is_immediate(&flooded, 0));
         for _ in 0..200 {
-            assert!(ask(&offload, "t", &flooded, 1, 0).await);
+            assert!(call_plugin(&offload, "t", &flooded, 1, 0).await);
         }
         assert!(!is_immediate(&flooded, 0) && is_immediate(&healthy, 0));
         assert!(is_immediate(&flooded, 1000));
@@ -303,23 +311,32 @@ mod tests {
     #[tokio::test]
     async fn a_tenants_large_bodies_wait_for_one_another_and_hold_up_nobody_else() {
         let offload = OffloadPool {
-            each: 1,
+            permits_per_tenant: 1,
             ..OffloadPool::default()
         };
         let (busy, _, end) = ready(0);
         let (other, _, other_ends) = ready(0);
-        let first = ask(&offload, "busy", &busy, LARGE, 0);
+        let first = call_plugin(&offload, "busy", &busy, LARGE, 0);
         let others = async {
-            assert!(ask(&offload, "busy", &busy, LARGE - 1, 0).await, "small");
-            assert!(!ask(&offload, "busy", &busy, LARGE, 0).await, "no place");
+            assert!(
+                call_plugin(&offload, "busy", &busy, LARGE - 1, 0).await,
+                "small"
+            );
+            assert!(
+                !call_plugin(&offload, "busy", &busy, LARGE, 0).await,
+                "no place"
+            );
             other_ends.send(()).unwrap();
-            assert!(ask(&offload, "other", &other, LARGE, 0).await);
+            assert!(call_plugin(&offload, "other", &other, LARGE, 0).await);
             end.send(()).unwrap();
         };
         let (first, ()) = tokio::join!(first, others);
         assert!(first);
         end.send(()).unwrap();
-        assert!(ask(&offload, "busy", &busy, LARGE, 0).await, "it is free");
+        assert!(
+            call_plugin(&offload, "busy", &busy, LARGE, 0).await,
+            "it is free"
+        );
     }
 
     #[tokio::test]
@@ -328,23 +345,27 @@ mod tests {
             let fault = PluginFault::WallClock {
                 limit: Duration::ZERO,
             };
-            let slow = FakePlugin::of(r#"{"v":1,"name":"acme","version":"1"}"#, Err(fault));
+            let slow =
+                FakePlugin::with_manifest(r#"{"v":1,"name":"acme","version":"1"}"#, Err(fault));
             let (ready, plugin, end) = ready_with(slow, 0);
             for _ in 0..3 {
                 end.send(()).unwrap();
             }
-            assert!(!ask(&OffloadPool::default(), "t", &ready, size, 0).await);
+            assert!(!call_plugin(&OffloadPool::default(), "t", &ready, size, 0).await);
             assert_eq!(plugin.ran_on.lock().unwrap().len(), calls);
         }
     }
 
     #[tokio::test]
-    async fn after_a_long_call_a_source_is_asked_elsewhere_for_a_minute() {
-        for (fuel, elsewhere) in [(LONG, [false, true, true]), (LONG - 1, [false; 3])] {
+    async fn a_slow_call_offloads_the_source_for_a_minute() {
+        for (fuel, elsewhere) in [
+            (SLOW_CALL_FUEL, [false, true, true]),
+            (SLOW_CALL_FUEL - 1, [false; 3]),
+        ] {
             let offload = OffloadPool::default();
             let (ready, plugin, _end) = ready(fuel);
             for at in [100, 101, 159] {
-                assert!(ask(&offload, "t", &ready, 1, at).await);
+                assert!(call_plugin(&offload, "t", &ready, 1, at).await);
             }
             let here = current().id();
             let ran = plugin.ran_on.lock().unwrap().clone();
@@ -354,39 +375,41 @@ mod tests {
             );
         }
         let offload = OffloadPool::default();
-        let (ready, plugin, _end) = ready(LONG);
+        let (ready, plugin, _end) = ready(SLOW_CALL_FUEL);
         assert!(
-            ask(&offload, "t", &ready, 1, 100).await && ask(&offload, "t", &ready, 1, 160).await
+            call_plugin(&offload, "t", &ready, 1, 100).await
+                && call_plugin(&offload, "t", &ready, 1, 160).await
         );
         assert_eq!(*plugin.ran_on.lock().unwrap(), [current().id(); 2]);
         let coded = HeaderMap::from_iter([(CONTENT_ENCODING, "gzip".parse().unwrap())]);
-        assert!(asked(&offload, "t", &ready, (1, coded), 300).await);
+        assert!(call_result(&offload, "t", &ready, (1, coded), 300).await);
         assert_ne!(plugin.ran_on.lock().unwrap()[2], current().id());
     }
 
     #[tokio::test]
-    async fn what_a_plugin_logs_elsewhere_names_the_delivery_too() {
+    async fn logs_of_an_offloaded_plugin_call_name_the_delivery() {
         let offload = OffloadPool::default();
-        let (ready, plugin, _end) = ready(LONG);
-        let about = LogContext {
+        let (ready, plugin, _end) = ready(SLOW_CALL_FUEL);
+        let context = LogContext {
             sender: None,
             tenant: Name::new("t").unwrap(),
             source: Name::new("s").unwrap(),
             delivery: uuid::Uuid::nil(),
         };
-        let expected = Some(about.to_string());
+        let expected = Some(context.to_string());
         let both = async {
-            ask(&offload, "t", &ready, 1, 100).await && ask(&offload, "t", &ready, 1, 101).await
+            call_plugin(&offload, "t", &ready, 1, 100).await
+                && call_plugin(&offload, "t", &ready, 1, 101).await
         };
-        assert!(about.during(both).await);
+        assert!(context.during(both).await);
         assert_ne!(plugin.ran_on.lock().unwrap()[1], current().id());
         assert_eq!(*plugin.about.lock().unwrap(), [expected.clone(), expected]);
     }
 
     #[test]
-    fn a_reload_knows_whose_calls_are_long() {
+    fn a_reload_remembers_which_sources_are_slow() {
         let tenants = |names: [&str; 2]| {
-            let plugin = Arc::new(says());
+            let plugin = Arc::new(fake_plugin());
             let rules = || (policy(), IdentityRules::default());
             let source = |name| source(name, &plugin, &Telemetry::default(), rules());
             names.map(source).into_iter().collect::<Tenants>()

@@ -39,20 +39,20 @@ impl BackendOutages {
     /// Reports a delivery that is rejected because the claim store failed, and returns its outcome.
     pub(super) fn store_failed(&self, error: &StoreError) -> Outcome {
         if let Some(line) = self.store.failed("rejected") {
-            tracing::error!(target: target::PIPELINE, %error, left_out = line.left_out, "not accepted");
+            tracing::error!(target: target::PIPELINE, %error, left_out = line.suppressed, "not accepted");
         }
         Outcome::Unavailable
     }
 
     pub(super) fn sent_unclaimed(&self, error: &StoreError) {
         if let Some(line) = self.store.failed("unclaimed") {
-            tracing::warn!(target: target::PIPELINE, %error, left_out = line.left_out, "sent without a claim");
+            tracing::warn!(target: target::PIPELINE, %error, left_out = line.suppressed, "sent without a claim");
         }
     }
 
     pub(super) fn left_unsettled(&self, key: &str) {
         if let Some(line) = self.store.failed("unsettled") {
-            let left_out = line.left_out;
+            let left_out = line.suppressed;
             tracing::error!(target: target::PIPELINE, key, left_out, "an accepted event could not be settled");
         }
     }
@@ -65,13 +65,13 @@ impl BackendOutages {
 
     pub(super) fn spill_is_newer(&self, key: &str) {
         if let Some(line) = self.spill.failed("newer") {
-            tracing::error!(target: target::PIPELINE, key, left_out = line.left_out, "only a later release can drain this spilled event");
+            tracing::error!(target: target::PIPELINE, key, left_out = line.suppressed, "only a later release can drain this spilled event");
         }
     }
 
     pub(super) fn queue_failed(&self, error: &QueueError) {
         if let Some(line) = self.queue.failed("enqueue") {
-            tracing::warn!(target: target::PIPELINE, %error, left_out = line.left_out, "enqueue failed");
+            tracing::warn!(target: target::PIPELINE, %error, left_out = line.suppressed, "enqueue failed");
         }
     }
 

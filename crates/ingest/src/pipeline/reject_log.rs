@@ -68,7 +68,7 @@ impl DeliveryLog {
         outcome: Outcome,
     ) -> Outcome {
         match unless_spilled(source, &outcome) {
-            Some(cause) => self.record_rejection(source, delivery, cause.of_event(id), outcome),
+            Some(cause) => self.record_rejection(source, delivery, cause.with_event(id), outcome),
             None => outcome,
         }
     }
@@ -90,7 +90,7 @@ impl DeliveryLog {
             _ => cause(source, &outcome),
         };
         match cause {
-            Some(cause) => self.record_rejection(source, delivery, cause.of_event(id), outcome),
+            Some(cause) => self.record_rejection(source, delivery, cause.with_event(id), outcome),
             None => outcome,
         }
     }
@@ -106,7 +106,7 @@ impl DeliveryLog {
     ) -> Outcome {
         if let Some(cause) = unless_spilled(source, &outcome) {
             let reject =
-                RejectedDelivery::new(arrival, Some(source), &outcome, cause.of_event(id), None);
+                RejectedDelivery::new(arrival, Some(source), &outcome, cause.with_event(id), None);
             self.rejects.keep(reject);
         } else if matches!(outcome, Outcome::Duplicate(_)) {
             self.record_duplicate(source, arrival.0, &id);
@@ -156,8 +156,8 @@ fn cause(source: &Source, outcome: &Outcome) -> Option<RejectCause> {
 /// Logs a temporary rejection, subject to sampling, and returns its cause.
 #[cold]
 fn log_rejection(source: &Source, kind: &'static str, reason: &str) -> RejectCause {
-    if let Some(line) = source.metrics.refused(kind) {
-        let left_out = line.left_out;
+    if let Some(line) = source.metrics.record_rejection(kind) {
+        let left_out = line.suppressed;
         tracing::info!(target: target::PIPELINE, kind, reason, left_out, "refused for now");
     }
     RejectCause::new(kind, reason)

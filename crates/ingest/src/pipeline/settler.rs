@@ -101,7 +101,7 @@ impl<B: Backend> Acceptor<B> {
         })?;
         self.outages.store_breaker.record_success();
         self.outages.store_succeeded();
-        if kept == Replication::ByTooFew {
+        if kept == Replication::UnderReplicated {
             self.telemetry.unreplicated();
         }
         Ok(())

@@ -41,12 +41,12 @@ impl PendingOutcome {
     /// Waits for the leader's outcome. Returns the leader's current progress if the deadline passes first, or `None` if
     /// the leader ended without an outcome.
     pub(super) async fn wait_until(mut self, deadline: Instant) -> Option<LeaderProgress> {
-        let ended = self
+        let result = self
             .0
             .wait_for(|status| matches!(status.progress, LeaderProgress::Finished(_)));
-        let ended = timeout_at(deadline, ended).await;
-        let ended = ended.map(|status| status.ok().map(|status| status.progress.clone()));
-        ended.unwrap_or_else(|_| Some(self.0.borrow().progress.clone()))
+        let result = timeout_at(deadline, result).await;
+        let result = result.map(|status| status.ok().map(|status| status.progress.clone()));
+        result.unwrap_or_else(|_| Some(self.0.borrow().progress.clone()))
     }
 }
 
@@ -165,7 +165,7 @@ impl SingleFlight {
                     key_changes: status.borrow().key_changes,
                     fingerprint: id.fingerprint,
                 });
-                self.load.begins();
+                self.load.begin_event();
                 Ok(EntryGuard {
                     table: Arc::clone(&self.table),
                     load: Arc::clone(&self.load),
@@ -186,7 +186,7 @@ struct EntryGuard {
 impl Drop for EntryGuard {
     fn drop(&mut self) {
         self.table.remove(&self.key);
-        self.load.ends();
+        self.load.end_event();
     }
 }
 

@@ -82,10 +82,10 @@ impl<B: Backend> Gateway<B> {
     /// An event that `is_blocked` has not tried the queue. It does so if it cannot be spilled and its group's order allows it.
     pub(super) async fn spill(self: Arc<Self>, pending: PendingEvent, is_blocked: bool) -> Outcome {
         let source = &pending.source;
-        let Err(refusal) = self.spill.write(&self.messages, pending.clone()).await else {
+        let Err(error) = self.spill.write(&self.messages, pending.clone()).await else {
             self.telemetry.payloads.spilled.inc();
-            if let Some(line) = source.metrics.refused("spilled") {
-                tracing::info!(target: target::PIPELINE, left_out = line.left_out, "spilled");
+            if let Some(line) = source.metrics.record_rejection("spilled") {
+                tracing::info!(target: target::PIPELINE, left_out = line.suppressed, "spilled");
             }
             return Outcome::Accepted(pending.response);
         };
@@ -104,14 +104,14 @@ impl<B: Backend> Gateway<B> {
             }
         }
         self.telemetry.payloads.rejected.inc();
-        if let Outcome::Overloaded { limit, .. } = &refusal {
+        if let Outcome::Overloaded { limit, .. } = &error {
             self.telemetry.limited(&source.metrics, limit.name());
         }
         self.log.record_spill_failure(
             source,
             &pending.delivery,
             self.log.recorded_id(&pending),
-            refusal,
+            error,
         )
     }
 }

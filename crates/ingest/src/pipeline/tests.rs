@@ -36,7 +36,7 @@ fn content_of(body: &str) -> ContentDigests {
     let digest = hookgate_plugin_host::crypto::sha256(body.as_bytes());
     ContentDigests {
         digest: Fingerprint(digest).hex(),
-        of_version_1: None,
+        version_1: None,
     }
 }
 
@@ -60,7 +60,7 @@ impl<B: Backend> TestGateway<B> {
             ..Timing::default()
         };
         let gateway = Gateway::new(backend, shared, Arc::new(Telemetry::default()), timing);
-        let plugin = FakePlugin::of(MANIFEST, Ok(Verdict::Accept(event("e1"))));
+        let plugin = FakePlugin::with_manifest(MANIFEST, Ok(Verdict::Accept(event("e1"))));
         Self {
             gateway: Arc::new(gateway),
             clock,
@@ -88,8 +88,8 @@ impl<B: Backend> TestGateway<B> {
         self.gateway = Arc::new(builder.build());
     }
 
-    fn says(&self, verdict: Result<Verdict, PluginFault>) {
-        self.plugin.says(verdict);
+    fn set_result(&self, verdict: Result<Verdict, PluginFault>) {
+        self.plugin.set_result(verdict);
     }
 
     fn source(&self) -> Arc<Source> {
@@ -204,7 +204,7 @@ fn body(outcome: &Outcome) -> &Bytes {
     }
 }
 
-async fn a_duplicate_gets_the_first_answer<B: Backend>(rig: TestGateway<B>) {
+async fn a_duplicate_gets_the_first_response<B: Backend>(rig: TestGateway<B>) {
     let first = rig.deliver("{}").await;
     assert!(matches!(first, Outcome::Accepted(_)), "{first:?}");
     let second = rig.deliver("{}").await;
@@ -214,13 +214,13 @@ async fn a_duplicate_gets_the_first_answer<B: Backend>(rig: TestGateway<B>) {
 }
 
 #[tokio::test]
-async fn a_duplicate_gets_the_first_answer_in_memory() {
-    a_duplicate_gets_the_first_answer(memory()).await;
+async fn a_duplicate_gets_the_first_response_in_memory() {
+    a_duplicate_gets_the_first_response(memory()).await;
 }
 
 #[tokio::test]
-async fn a_duplicate_gets_the_first_answer_embedded() {
-    a_duplicate_gets_the_first_answer(embedded()).await;
+async fn a_duplicate_gets_the_first_response_embedded() {
+    a_duplicate_gets_the_first_response(embedded()).await;
 }
 
 async fn concurrent_copies_make_one_message<B: Backend>(rig: TestGateway<B>) {
@@ -264,7 +264,7 @@ async fn a_signature_is_timely_up_to_and_including_its_bounds() {
         (u64::MAX, false),
     ] {
         let id = signed_at.to_string();
-        rig.says(Ok(Verdict::Accept(Event {
+        rig.set_result(Ok(Verdict::Accept(Event {
             signed_at: Some(signed_at),
             ..event(&id)
         })));
@@ -281,7 +281,7 @@ async fn a_signature_is_timely_up_to_and_including_its_bounds() {
 }
 
 #[tokio::test]
-async fn an_event_without_an_id_is_refused_or_known_by_its_content() {
+async fn an_event_without_an_id_is_rejected_or_identified_by_its_content() {
     let mut rig = memory();
     let unnamed = |extra: &str| {
         let extra = vec![("at".to_owned(), extra.to_owned())];
@@ -290,30 +290,30 @@ async fn an_event_without_an_id_is_refused_or_known_by_its_content() {
             ..Event::default()
         }))
     };
-    rig.says(Ok(Verdict::Accept(Event::default())));
+    rig.set_result(Ok(Verdict::Accept(Event::default())));
     assert_eq!(
         rig.deliver("{}").await,
         Outcome::Rejected(RejectKind::NoEventId)
     );
     // A plugin returns an empty id to signal that the id is present but unreadable.
-    rig.says(Ok(Verdict::Accept(Event {
+    rig.set_result(Ok(Verdict::Accept(Event {
         id: Some(String::new()),
         ..Event::default()
     })));
     assert!(matches!(rig.deliver("[]").await, Outcome::Accepted(_)));
     assert!(matches!(rig.deliver("[]").await, Outcome::Duplicate(_)));
     rig.policy.no_event_id = NoEventId::Hash;
-    rig.says(unnamed("1"));
+    rig.set_result(unnamed("1"));
     assert!(matches!(rig.deliver("{}").await, Outcome::Accepted(_)));
     assert!(matches!(rig.deliver("{}").await, Outcome::Duplicate(_)));
     assert!(matches!(rig.deliver("{ }").await, Outcome::Accepted(_)));
-    rig.says(unnamed("2"));
+    rig.set_result(unnamed("2"));
     assert!(matches!(rig.deliver("{}").await, Outcome::Accepted(_)));
     assert_eq!(rig.messages().len(), 4);
 }
 
 #[tokio::test]
-async fn a_known_id_on_another_content_is_a_counted_duplicate_where_the_source_says_so() {
+async fn a_known_id_on_another_content_is_a_counted_duplicate_if_configured() {
     let mut rig = memory();
     rig.policy.same_id = SameIdPolicy::Alone;
     assert!(matches!(rig.deliver("a").await, Outcome::Accepted(_)));
@@ -323,16 +323,16 @@ async fn a_known_id_on_another_content_is_a_counted_duplicate_where_the_source_s
 }
 
 #[tokio::test]
-async fn refusals_and_handshakes_leave_nothing_behind() {
+async fn rejections_and_handshakes_leave_nothing_behind() {
     let rig = memory();
-    let answer = Response {
+    let response = Response {
         status: Some(200),
         headers: vec![],
         body: "challenge".into(),
     };
-    rig.says(Ok(Verdict::Respond(answer.clone())));
-    assert_eq!(rig.deliver("{}").await, Outcome::Handshake(answer));
-    rig.says(Ok(Verdict::Reject(Rejection::new(
+    rig.set_result(Ok(Verdict::Respond(response.clone())));
+    assert_eq!(rig.deliver("{}").await, Outcome::Handshake(response));
+    rig.set_result(Ok(Verdict::Reject(Rejection::new(
         RejectKind::BadSignature,
         "no",
     ))));
@@ -340,18 +340,18 @@ async fn refusals_and_handshakes_leave_nothing_behind() {
         rig.deliver("{}").await,
         Outcome::Rejected(RejectKind::BadSignature)
     );
-    rig.says(Err(PluginFault::OutOfFuel { limit: 1 }));
+    rig.set_result(Err(PluginFault::OutOfFuel { limit: 1 }));
     assert_eq!(rig.deliver("{}").await, Outcome::PluginFault);
-    rig.says(Err(PluginFault::WallClock {
+    rig.set_result(Err(PluginFault::WallClock {
         limit: Duration::ZERO,
     }));
     assert_eq!(rig.deliver("{}").await, Outcome::PluginSlow);
     // Anyone can send a request that exhausts the plugin's limits, so it is not counted as a plugin fault. The request
     // may be genuine, so the sender is asked to retry.
     let reason = String::new;
-    rig.says(Err(PluginFault::Exhausted { reason: reason() }));
+    rig.set_result(Err(PluginFault::Exhausted { reason: reason() }));
     assert_eq!(rig.deliver("{}").await, Outcome::PluginFault);
-    rig.says(Err(PluginFault::TooCostly { reason: reason() }));
+    rig.set_result(Err(PluginFault::TooCostly { reason: reason() }));
     assert_eq!(rig.deliver("{}").await, Outcome::TooLarge);
     assert!(rig.messages().is_empty());
     let kept = [
@@ -369,9 +369,9 @@ async fn refusals_and_handshakes_leave_nothing_behind() {
 }
 
 #[tokio::test]
-async fn options_that_do_not_fit_one_another_are_no_final_refusal() {
+async fn conflicting_options_do_not_cause_a_permanent_rejection() {
     let rig = memory();
-    rig.says(Ok(Verdict::Reject(Rejection::new(
+    rig.set_result(Ok(Verdict::Reject(Rejection::new(
         RejectKind::Malformed,
         "configuration: signed contains {id}, but the option id is not set",
     ))));
@@ -386,7 +386,7 @@ async fn options_that_do_not_fit_one_another_are_no_final_refusal() {
 async fn of_a_flood_of_bad_signatures_only_some_requests_are_kept() {
     let rig = memory();
     let rejection = Rejection::new(RejectKind::BadSignature, "no");
-    rig.says(Ok(Verdict::Reject(rejection)));
+    rig.set_result(Ok(Verdict::Reject(rejection)));
     let is_bare = |reject: &Arc<RejectedDelivery>| reject.request.is_none();
     let mut sent = 0;
     while !rig.gateway.log.rejects.newest().iter().any(is_bare) {
@@ -401,14 +401,14 @@ async fn of_a_flood_of_bad_signatures_only_some_requests_are_kept() {
 }
 
 #[tokio::test]
-async fn a_flood_of_handshakes_is_told_to_come_later_and_leaves_events_alone() {
+async fn a_flood_of_handshakes_is_asked_to_retry_and_leaves_events_alone() {
     let rig = memory();
-    let answer = Response {
+    let response = Response {
         status: Some(200),
         headers: vec![],
         body: "challenge".into(),
     };
-    rig.says(Ok(Verdict::Respond(answer)));
+    rig.set_result(Ok(Verdict::Respond(response)));
     let mut later = 0;
     for _ in 0..200 {
         later += usize::from(matches!(
@@ -418,12 +418,12 @@ async fn a_flood_of_handshakes_is_told_to_come_later_and_leaves_events_alone() {
     }
     assert!(later > 100, "{later} of 200");
     assert_eq!(rig.rejects(), ["429 handshake-rate"]);
-    rig.says(Ok(Verdict::Accept(event("e1"))));
+    rig.set_result(Ok(Verdict::Accept(event("e1"))));
     assert!(matches!(rig.deliver("{}").await, Outcome::Accepted(_)));
 }
 
 #[tokio::test]
-async fn a_message_above_the_queues_limit_is_refused_and_can_be_delivered_once_it_fits() {
+async fn a_message_above_the_queues_limit_is_rejected_and_can_be_delivered_once_it_fits() {
     let rig = memory();
     let takes = |max_message| {
         let limits = QueueLimits {
@@ -439,14 +439,14 @@ async fn a_message_above_the_queues_limit_is_refused_and_can_be_delivered_once_i
 }
 
 #[tokio::test]
-async fn an_answer_that_the_plugin_asks_for_is_kept_for_duplicates() {
+async fn a_response_that_the_plugin_asks_for_is_kept_for_duplicates() {
     let rig = memory();
     let wanted = Response {
         status: Some(204),
         headers: vec![],
         body: Bytes::new(),
     };
-    rig.says(Ok(Verdict::Accept(Event {
+    rig.set_result(Ok(Verdict::Accept(Event {
         response: Some(wanted.clone()),
         ..event("e1")
     })));
@@ -550,7 +550,7 @@ impl TestGateway<Scripted> {
             .backend
             .pair
             .store
-            .look("t.s.e1")
+            .get_claim("t.s.e1")
             .await
             .unwrap()
     }
@@ -561,7 +561,7 @@ impl TestGateway<Scripted> {
 }
 
 #[tokio::test]
-async fn a_definite_refusal_deletes_the_claim() {
+async fn a_definite_rejection_deletes_the_claim() {
     let rig = scripted(&[Send::Refused]);
     assert_eq!(rig.deliver("{}").await, Outcome::Unavailable);
     assert_eq!(rig.claim().await, None);
@@ -569,7 +569,7 @@ async fn a_definite_refusal_deletes_the_claim() {
 }
 
 #[tokio::test]
-async fn a_refusal_after_an_ambiguous_send_is_not_definite_and_keeps_the_record() {
+async fn a_rejection_after_an_ambiguous_send_is_not_definite_and_keeps_the_record() {
     let rig = scripted(&[Send::LostAfter, Send::Refused]);
     assert_eq!(rig.deliver("{}").await, Outcome::Unavailable);
     let claim = rig.claim().await.unwrap();
@@ -583,7 +583,7 @@ async fn a_refusal_after_an_ambiguous_send_is_not_definite_and_keeps_the_record(
 }
 
 #[tokio::test]
-async fn a_refusal_of_a_taker_is_not_definite_and_keeps_the_record() {
+async fn a_rejection_after_a_takeover_is_not_definite_and_keeps_the_record() {
     let rig = scripted(&[Send::LostAfter, Send::Refused, Send::Refused]);
     assert_eq!(rig.deliver("{}").await, Outcome::Unavailable);
     // This delivery took over the claim and saw only a rejection, but the previous owner's message is in the queue.
@@ -623,7 +623,7 @@ async fn a_takeover_long_after_the_first_claim_flags_a_possible_duplicate() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_taker_that_may_send_after_the_window_flags_its_message_from_the_start() {
+async fn a_new_owner_that_may_send_after_the_window_flags_its_message_from_the_start() {
     let lost = [Send::LostBefore; 100];
     let rig = scripted(&[&[Send::LostAfter, Send::Refused], &lost[..]].concat());
     assert_eq!(rig.deliver("{}").await, Outcome::Unavailable);
@@ -638,8 +638,8 @@ async fn a_taker_that_may_send_after_the_window_flags_its_message_from_the_start
     };
     let (outcome, ()) = tokio::join!(rig.deliver("{}"), goes_on);
     assert!(matches!(outcome, Outcome::Accepted(_)), "{outcome:?}");
-    let flagged = rig.messages().into_iter().map(|held| {
-        let context = held.message.attribute("hookgate").map(str::to_owned);
+    let flagged = rig.messages().into_iter().map(|stored| {
+        let context = stored.message.attribute("hookgate").map(str::to_owned);
         context.is_some_and(|context| context.contains("possible-duplicate"))
     });
     assert_eq!(flagged.collect::<Vec<_>>(), [false, true]);
@@ -661,7 +661,7 @@ async fn an_owner_whose_queue_never_confirms_ends_with_its_lease() {
 }
 
 #[tokio::test]
-async fn followers_of_a_leader_that_panics_are_told_to_come_again() {
+async fn followers_of_a_leader_that_panics_are_asked_to_retry() {
     let rig = Arc::new(scripted(&[Send::Panics]));
     let copies: Vec<_> = (0..8)
         .map(|_| {
@@ -699,7 +699,7 @@ impl TestGateway<MemoryPair> {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_delivery_of_an_event_in_flight_elsewhere_is_told_to_come_again_at_its_deadline() {
+async fn a_delivery_of_an_event_in_flight_elsewhere_is_asked_to_retry_at_its_deadline() {
     let rig = memory();
     rig.claimed_elsewhere().await;
     let started = Instant::now();
@@ -716,13 +716,13 @@ async fn a_delivery_of_an_event_in_flight_elsewhere_is_told_to_come_again_at_its
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_delivery_that_waits_finds_the_other_owners_answer() {
+async fn a_delivery_that_waits_finds_the_other_owners_response() {
     let rig = memory();
     let token = rig.claimed_elsewhere().await;
     let settle = async {
         tokio::time::sleep(Duration::from_millis(500)).await;
         let store = &rig.gateway.backend.store;
-        let mut claim = store.look("t.s.e1").await.unwrap().unwrap();
+        let mut claim = store.get_claim("t.s.e1").await.unwrap().unwrap();
         assert_eq!(claim.token, token);
         claim.state = ClaimState::Accepted;
         claim.response = Some(Response {
@@ -739,7 +739,7 @@ async fn a_delivery_that_waits_finds_the_other_owners_answer() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_provider_that_never_comes_again_takes_the_claim_over_within_its_deadline() {
+async fn a_provider_that_never_retries_takes_the_claim_over_within_its_deadline() {
     let mut rig = memory();
     rig.policy.in_flight = InFlightPolicy::TakeOver;
     let stale = rig.claimed_elsewhere().await;
@@ -753,7 +753,7 @@ async fn a_provider_that_never_comes_again_takes_the_claim_over_within_its_deadl
         .await
         .unwrap();
     assert_eq!(
-        store.look("t.s.e1").await.unwrap().unwrap().state,
+        store.get_claim("t.s.e1").await.unwrap().unwrap().state,
         ClaimState::Accepted
     );
 }

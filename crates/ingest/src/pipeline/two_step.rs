@@ -128,10 +128,10 @@ impl<B: Backend> Acceptor<B> {
                 None,
             ));
         }
-        let look = || store.look(pending.key.claim_key());
-        match self.admit(look, pending).await {
+        let get_claim = || store.get_claim(pending.key.claim_key());
+        match self.admit(get_claim, pending).await {
             StepResult::Continue => {}
-            ended => return Err(ended),
+            outcome => return Err(outcome),
         }
         self.messages
             .upload(pending)
@@ -327,13 +327,13 @@ impl<B: Backend> Acceptor<B> {
                 Outcome::InFlight,
             )));
         }
-        let asked = ReopenRequest {
+        let request = ReopenRequest {
             generation: claim.generation,
             queue: Some(queue.to_owned()),
         };
         let forgotten = timeout(
             self.timing.claim_timeout,
-            store.forget(pending.key.claim_key(), &asked),
+            store.forget(pending.key.claim_key(), &request),
         )
         .await;
         let is_done = matches!(forgotten, Ok(Ok(_)));
@@ -377,7 +377,7 @@ impl<B: Backend> Acceptor<B> {
         loop {
             // Rebuild the message for each attempt. The deduplication window for an earlier owner's copy may have
             // passed in the meantime, which changes the `possible-duplicate` flag.
-            let late = !lease.is_claimed || moved || self.is_late(&grant, lease.span.left());
+            let late = !lease.is_claimed || moved || self.is_late(&grant, lease.span.remaining());
             let message = self.messages.build(pending, &grant, late);
             let message = message.map_err(|outcome| SendFailure { outcome, definite })?;
             failpoint::here(failpoint::BEFORE_SEND);
@@ -456,12 +456,12 @@ impl<B: Backend> Acceptor<B> {
     /// Releases a claim after a failed send. The record is deleted only if no owner can have enqueued the message.
     async fn release(&self, store: &B::Store, lease: Lease, definite: bool) {
         let untouched = definite && !lease.grant.taken_over;
-        let how = if untouched {
+        let mode = if untouched {
             Release::Delete
         } else {
             Release::EndLease
         };
-        let released = store.release(&lease.key, lease.token, how);
+        let released = store.release(&lease.key, lease.token, mode);
         // Errors are ignored, because an unreleased lease expires by itself.
         let _ = timeout(self.timing.claim_timeout, released).await;
     }

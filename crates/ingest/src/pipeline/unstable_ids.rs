@@ -38,8 +38,8 @@ impl RecentBodies {
         id: &str,
         now: u64,
     ) -> bool {
-        let (place, entry, id) = self.entry(source, body, id, now);
-        let found = self.slots[place].load(Ordering::Relaxed);
+        let (index, entry, id) = self.entry(source, body, id, now);
+        let found = self.slots[index].load(Ordering::Relaxed);
         let age = ((entry & 0xff) + 255 - (found & 0xff)) % 255;
         found != u64::MAX
             && found >> 40 == entry >> 40
@@ -51,9 +51,9 @@ impl RecentBodies {
     fn entry(&self, source: (&str, &str), body: &[u8], id: &str, now: u64) -> (usize, u64, u64) {
         let body = self.hasher.hash_one((source, body));
         let id = self.hasher.hash_one(id) & 0xffff_ffff;
-        let place = usize::try_from(body).unwrap_or(0) % SLOTS;
+        let index = usize::try_from(body).unwrap_or(0) % SLOTS;
         (
-            place,
+            index,
             (body >> 40) << 40 | id << 8 | (now / EPOCH % 255),
             id,
         )
@@ -70,9 +70,9 @@ impl RecentBodies {
         let body = self.hasher.hash_one((source, body));
         let epoch = now / EPOCH % 255;
         let id = self.hasher.hash_one(id) & 0xffff_ffff;
-        let place = usize::try_from(body).unwrap_or(0) % SLOTS;
+        let index = usize::try_from(body).unwrap_or(0) % SLOTS;
         let entry = (body >> 40) << 40 | id << 8 | epoch;
-        let found = self.slots[place].swap(entry, Ordering::Relaxed);
+        let found = self.slots[index].swap(entry, Ordering::Relaxed);
         let same_body = found >> 40 == entry >> 40;
         let same_id = (found >> 8) & 0xffff_ffff == id;
         let age = (epoch + 255 - (found & 0xff)) % 255;

@@ -58,9 +58,9 @@ impl DepthGate {
         };
         let full_from = if was_full { before.full_from } else { total };
         // The other tenants may still add to a full queue, but not without bound.
-        let has_room =
+        let has_capacity =
             level == PressureLevel::Shared || total <= full_from.saturating_add(high / 2);
-        let by_tenant = by_tenant.filter(|_| level != PressureLevel::Open && has_room);
+        let by_tenant = by_tenant.filter(|_| level != PressureLevel::Open && has_capacity);
         let largest = by_tenant.map(|depths| largest(depths, low / 2));
         self.0.store(Arc::new(DepthReading {
             level,
@@ -117,7 +117,7 @@ fn largest(mut depths: Vec<(TenantId, u64)>, rest: u64) -> HashSet<TenantId> {
         sum += depth;
         sum > rest
     });
-    let least = first.map_or(u64::MAX, |(_, depth)| *depth);
-    let largest = depths.iter().filter(|(_, depth)| *depth >= least);
+    let minimum = first.map_or(u64::MAX, |(_, depth)| *depth);
+    let largest = depths.iter().filter(|(_, depth)| *depth >= minimum);
     largest.map(|(tenant, _)| *tenant).collect()
 }

@@ -32,9 +32,9 @@ impl FairShares {
             u64::MAX
         };
         let take = |taken: &mut u64| {
-            let takes = *taken < fair;
-            *taken += u64::from(takes);
-            takes
+            let is_admitted = *taken < fair;
+            *taken += u64::from(is_admitted);
+            is_admitted
         };
         if let Some(mut taken) = self.taken.get_mut(tenant) {
             return take(&mut taken);
@@ -43,7 +43,7 @@ impl FairShares {
     }
 
     /// Reverses one call of [`Self::take`].
-    pub fn give_back(&self, tenant: &Name) {
+    pub fn release(&self, tenant: &Name) {
         if let Some(mut taken) = self.taken.get_mut(tenant) {
             *taken = taken.saturating_sub(1);
         }

@@ -32,12 +32,12 @@ impl TestPressure {
         self.pressure.level()
     }
 
-    fn takes(&self, tenant: &str) -> bool {
-        self.pressure.takes(&Name::new(tenant).unwrap())
+    fn admits(&self, tenant: &str) -> bool {
+        self.pressure.admits(&Name::new(tenant).unwrap())
     }
 
-    fn taken(&self, tenant: &str, tries: usize) -> usize {
-        (0..tries).filter(|_| self.takes(tenant)).count()
+    fn count_admitted(&self, tenant: &str, tries: usize) -> usize {
+        (0..tries).filter(|_| self.admits(tenant)).count()
     }
 }
 
@@ -64,36 +64,40 @@ fn messages_in_flight_and_delayed_count_too() {
         exempt: 0,
     })));
     assert_eq!(rig.pressure.level(), PressureLevel::Full);
-    assert!(!rig.takes("acme"));
+    assert!(!rig.admits("acme"));
 }
 
 #[test]
-fn between_the_marks_only_tenants_above_their_fair_share_are_refused() {
+fn between_the_watermarks_only_tenants_above_their_fair_share_are_rejected() {
     let rig = rig();
-    assert_eq!(rig.taken("loud", 90), 90, "open: everybody is served");
-    assert_eq!(rig.taken("quiet", 10), 10);
+    assert_eq!(
+        rig.count_admitted("loud", 90),
+        90,
+        "open: everybody is served"
+    );
+    assert_eq!(rig.count_admitted("quiet", 10), 10);
     assert_eq!(rig.read(70), PressureLevel::Shared);
     assert_eq!(
-        rig.taken("loud", 90),
+        rig.count_admitted("loud", 90),
         50,
         "half of the last interval's hundred"
     );
-    assert_eq!(rig.taken("quiet", 10), 10);
-    assert_eq!(rig.taken("new", 5), 5);
+    assert_eq!(rig.count_admitted("quiet", 10), 10);
+    assert_eq!(rig.count_admitted("new", 5), 5);
     assert_eq!(rig.read(100), PressureLevel::Full);
-    assert_eq!(rig.taken("quiet", 10), 0);
+    assert_eq!(rig.count_admitted("quiet", 10), 0);
 }
 
 #[test]
 fn a_lone_tenant_is_within_its_fair_share() {
     let rig = rig();
-    rig.taken("only", 40);
+    rig.count_admitted("only", 40);
     rig.read(70);
-    assert_eq!(rig.taken("only", 40), 40);
+    assert_eq!(rig.count_admitted("only", 40), 40);
 }
 
 #[test]
-fn a_stale_reading_counts_for_nothing_and_is_known_as_stale() {
+fn a_stale_reading_is_ignored_and_is_known_as_stale() {
     let rig = rig();
     assert_eq!(rig.read(100), PressureLevel::Full);
     rig.clock.advance(Duration::from_secs(30));
@@ -109,7 +113,7 @@ fn a_stale_reading_counts_for_nothing_and_is_known_as_stale() {
 }
 
 #[test]
-fn slow_sends_count_as_between_the_marks_until_nothing_is_sent() {
+fn slow_sends_count_as_between_the_watermarks_until_nothing_is_sent() {
     let rig = rig();
     for _ in 0..200 {
         rig.pressure.sent(Duration::from_secs(2), false);
@@ -125,7 +129,7 @@ fn slow_sends_count_as_between_the_marks_until_nothing_is_sent() {
 }
 
 #[test]
-fn a_queue_that_throttles_counts_as_between_the_marks() {
+fn a_queue_that_throttles_counts_as_between_the_watermarks() {
     let rig = rig();
     for n in 0..100 {
         rig.pressure.sent(Duration::from_millis(1), n % 10 == 0);
@@ -138,7 +142,7 @@ fn a_queue_that_throttles_counts_as_between_the_marks() {
 }
 
 #[test]
-fn too_many_events_at_work_refuse_all_others() {
+fn too_many_events_in_flight_reject_all_others() {
     let rig = rig();
     let running = |count: usize| rig.pressure.load.running.store(count, Ordering::Relaxed);
     running(7_499);
@@ -156,9 +160,9 @@ fn too_many_events_at_work_refuse_all_others() {
 }
 
 #[test]
-fn three_quarters_of_the_memory_budget_count_as_between_the_marks() {
+fn three_quarters_of_the_memory_budget_count_as_between_the_watermarks() {
     let rig = rig();
-    let bytes = |held: usize| rig.pressure.load.bytes.store(held, Ordering::Relaxed);
+    let bytes = |used: usize| rig.pressure.load.bytes.store(used, Ordering::Relaxed);
     bytes((192 << 20) - 1);
     assert_eq!(rig.pressure.level(), PressureLevel::Open);
     bytes(192 << 20);
@@ -166,7 +170,7 @@ fn three_quarters_of_the_memory_budget_count_as_between_the_marks() {
 }
 
 #[test]
-fn the_tenants_that_filled_the_queue_are_rejected_first_and_the_others_have_bounded_room() {
+fn the_tenants_that_filled_the_queue_are_rejected_first_and_the_others_have_bounded_capacity() {
     let rig = rig();
     for (depths, accepted) in [
         ([59, 0, 0], [true, true, true]),
@@ -186,7 +190,7 @@ fn the_tenants_that_filled_the_queue_are_rejected_first_and_the_others_have_boun
         rig.pressure
             .poll_by_tenant(Some(Ok(depth)), Some(by_tenant.collect()));
         assert_eq!(
-            tenants.map(|tenant| rig.takes(tenant)),
+            tenants.map(|tenant| rig.admits(tenant)),
             accepted,
             "{depths:?}"
         );
@@ -194,9 +198,12 @@ fn the_tenants_that_filled_the_queue_are_rejected_first_and_the_others_have_boun
 }
 
 #[test]
-fn between_the_marks_only_the_tenant_that_filled_the_queue_is_limited_to_a_share() {
+fn between_the_watermarks_only_the_tenant_that_filled_the_queue_is_limited_to_a_share() {
     let rig = rig();
-    assert_eq!((rig.taken("a", 9), rig.taken("b", 1)), (9, 1));
+    assert_eq!(
+        (rig.count_admitted("a", 9), rig.count_admitted("b", 1)),
+        (9, 1)
+    );
     let depth = QueueDepth {
         visible: 70,
         ..QueueDepth::default()
@@ -204,7 +211,10 @@ fn between_the_marks_only_the_tenant_that_filled_the_queue_is_limited_to_a_share
     let by_tenant = vec![(TenantId::named("a"), 69), (TenantId::named("b"), 1)];
     rig.pressure
         .poll_by_tenant(Some(Ok(depth)), Some(by_tenant));
-    assert_eq!((rig.taken("a", 20), rig.taken("b", 20)), (5, 20));
+    assert_eq!(
+        (rig.count_admitted("a", 20), rig.count_admitted("b", 20)),
+        (5, 20)
+    );
 }
 
 #[test]
@@ -212,26 +222,30 @@ fn each_queue_has_its_own_fair_share() {
     let mut rig = rig();
     rig.pressure.add_queue("own", &["big".into()]);
     assert_eq!(
-        [("big", 1000), ("a", 9), ("b", 1)].map(|(tenant, count)| rig.taken(tenant, count)),
+        [("big", 1000), ("a", 9), ("b", 1)]
+            .map(|(tenant, count)| rig.count_admitted(tenant, count)),
         [1000, 9, 1]
     );
     rig.read(70);
-    assert_eq!((rig.taken("a", 20), rig.taken("big", 2000)), (5, 2000));
+    assert_eq!(
+        (rig.count_admitted("a", 20), rig.count_admitted("big", 2000)),
+        (5, 2000)
+    );
 }
 
 #[test]
-fn a_tenant_with_a_separate_queue_is_judged_by_that_queue() {
+fn a_tenant_with_a_separate_queue_is_limited_by_that_queue() {
     let mut rig = rig();
     rig.pressure.add_queue("own", &["acme".into()]);
-    for (shared, own) in [(100, 0), (0, 100)] {
+    for (shared, separate) in [(100, 0), (0, 100)] {
         rig.read(shared);
         rig.pressure.poll_separate(vec![Ok(QueueDepth {
-            visible: own,
+            visible: separate,
             ..QueueDepth::default()
         })]);
         assert_eq!(
-            (rig.takes("beta"), rig.takes("acme")),
-            (shared == 0, own == 0)
+            (rig.admits("beta"), rig.admits("acme")),
+            (shared == 0, separate == 0)
         );
     }
 }

@@ -17,7 +17,7 @@ use serde::{Serialize, Serializer};
 use crate::tenants::{ReadySource, Source};
 
 /// The marker that replaces a redacted value or the end of a truncated value.
-const LEFT_OUT: &str = "…";
+const OMISSION_MARKER: &str = "…";
 /// The maximum number of stored headers, and their maximum total size in bytes.
 const MAX_HEADERS: usize = 50;
 const MAX_BYTES: usize = 4 << 10;
@@ -97,16 +97,16 @@ impl RedactedRequest {
         let size = Some(delivery.body.len() as u64);
         let method = &delivery.method;
         let headers = &delivery.headers;
-        Self::of(method, &delivery.target, headers, size, Some(source))
+        Self::new(method, &delivery.target, headers, size, Some(source))
     }
 
     /// Redacts a request whose body was not fully read. `announced` is the body length that the sender declared.
     pub fn unread(head: &Parts, announced: Option<u64>, source: Option<&Source>) -> Self {
         let target = head.uri.path_and_query().map_or("", |it| it.as_str());
-        Self::of(&head.method, target, &head.headers, announced, source)
+        Self::new(&head.method, target, &head.headers, announced, source)
     }
 
-    fn of(
+    fn new(
         method: &Method,
         target: &str,
         all: &HeaderMap,
@@ -118,15 +118,20 @@ impl RedactedRequest {
         let headers: Vec<_> = all
             .iter()
             .take(MAX_HEADERS)
-            .map(|(name, value)| (cut(name.as_str(), MAX_NAME), shown(name, value, ready)))
+            .map(|(name, value)| {
+                (
+                    truncate(name.as_str(), MAX_NAME),
+                    display_value(name, value, ready),
+                )
+            })
             .take_while(|(name, value)| {
                 bytes += name.len() + value.len();
                 bytes <= MAX_BYTES
             })
             .collect();
         Self {
-            method: cut(method.as_str(), MAX_NAME),
-            path: Url::of(target).shown(),
+            method: truncate(method.as_str(), MAX_NAME),
+            path: Url::parse(target).shown(),
             headers_left_out: all.len() - headers.len(),
             headers,
             body_bytes,
@@ -141,7 +146,7 @@ impl RedactedRequest {
 
 /// Returns a header value that is safe to store. Without a working source it is unknown which headers carry
 /// credentials, so only the headers in `PLAIN` keep their values.
-fn shown(name: &HeaderName, value: &HeaderValue, ready: Option<&ReadySource>) -> String {
+fn display_value(name: &HeaderName, value: &HeaderValue, ready: Option<&ReadySource>) -> String {
     let is_plain = PLAIN.contains(&name.as_str());
     let value = value.as_bytes();
     let is_withheld = match ready {
@@ -152,14 +157,14 @@ fn shown(name: &HeaderName, value: &HeaderValue, ready: Option<&ReadySource>) ->
         None => true,
     };
     if is_withheld {
-        return LEFT_OUT.into();
+        return OMISSION_MARKER.into();
     }
     let text = String::from_utf8_lossy(&value[..value.len().min(MAX_VALUE + 1)]);
     // Proxies copy the URL into headers, so redact URLs in header values too.
     if text.contains("://") || text.contains('?') {
-        Url::of(&text).shown()
+        Url::parse(&text).shown()
     } else {
-        cut(&text, MAX_VALUE)
+        truncate(&text, MAX_VALUE)
     }
 }
 
@@ -205,19 +210,19 @@ fn is_credential(name: &HeaderName, value: &[u8]) -> bool {
 
 /// Returns whether a value contains a long word with both letters and digits, as keys, MACs and tokens do.
 fn is_opaque(value: &[u8]) -> bool {
-    const LONG: usize = 16;
+    const MIN_LENGTH: usize = 16;
     let mut words = value.split(|byte| !byte.is_ascii_alphanumeric() && !b"+/_-".contains(byte));
     words.any(|word| {
-        word.len() >= LONG
+        word.len() >= MIN_LENGTH
             && word.iter().any(u8::is_ascii_digit)
             && word.iter().any(u8::is_ascii_alphabetic)
     })
 }
 
 /// Truncates `text` to at most `bytes` bytes, and appends `…` if anything was removed.
-pub(super) fn cut(text: &str, bytes: usize) -> String {
+pub(super) fn truncate(text: &str, bytes: usize) -> String {
     if text.len() > bytes {
-        [&text[..text.floor_char_boundary(bytes)], LEFT_OUT].concat()
+        [&text[..text.floor_char_boundary(bytes)], OMISSION_MARKER].concat()
     } else {
         text.to_owned()
     }

@@ -36,7 +36,7 @@ pub async fn read(stream: &mut TcpStream) -> Result<Option<SocketAddr>, ProxyHea
         let seen = match stream.peek(&mut buffer[consumed..]).await? {
             0 if consumed == 0 => return Err(io::Error::from(io::ErrorKind::UnexpectedEof).into()),
             0 => return Err(ProxyHeaderError::Incomplete),
-            more => consumed + more,
+            extra => consumed + extra,
         };
         let (client, end) = match ProxyHeader::parse(&buffer[..seen], ParseConfig::default()) {
             Ok((header, length)) => (

@@ -49,7 +49,7 @@ mod tests {
     }
 
     #[test]
-    fn rejections_that_are_slow_or_no_majority_are_no_flood() {
+    fn rejections_that_are_slow_or_no_majority_are_not_a_flood() {
         let slow = RejectionRate::default();
         let mixed = RejectionRate::default();
         for count in 0..1000 {

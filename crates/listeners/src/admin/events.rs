@@ -14,11 +14,11 @@ use super::query::Query;
 const PAGE: usize = 500;
 
 /// The maximum number of events scanned for one page, so that a filter without matches does not read the whole queue.
-const MOST_READ: usize = 10_000;
+const MAX_SCANNED: usize = 10_000;
 
 /// The number of events read in one batch while filtering. It is small because each event may have the queue's maximum
 /// message size.
-const READ_AT_ONCE: usize = 100;
+const READ_BATCH_SIZE: usize = 100;
 
 /// The query parameters that filter events, each with the message attribute that it is compared with.
 const FILTERS: [(&str, &str); 3] = [
@@ -32,25 +32,25 @@ pub(super) struct EventQuery {
     after: u64,
     limit: usize,
     /// The attribute names and values that an event must have.
-    wanted: Vec<(&'static str, String)>,
+    filters: Vec<(&'static str, String)>,
 }
 
 impl EventQuery {
     /// Parses the query parameters `after`, `limit`, `source`, `type` and `id`. Other parameters are ignored.
-    pub(super) fn of(query: Query<'_>) -> Self {
+    pub(super) fn parse(query: Query<'_>) -> Self {
         let filters = FILTERS.into_iter();
         Self {
             after: query.get("after").unwrap_or(0),
             limit: query.get("limit").unwrap_or(PAGE).min(PAGE),
-            wanted: filters
+            filters: filters
                 .filter_map(|(name, attribute)| Some((attribute, query.get(name)?)))
                 .collect(),
         }
     }
 
-    fn fits(&self, held: &StoredMessage) -> bool {
-        self.wanted.iter().all(|(name, value)| {
-            let attributes = &held.message.attributes;
+    fn matches(&self, stored: &StoredMessage) -> bool {
+        self.filters.iter().all(|(name, value)| {
+            let attributes = &stored.message.attributes;
             attributes
                 .iter()
                 .any(|(found, has)| found.as_ref() as &str == *name && has == value)
@@ -60,37 +60,37 @@ impl EventQuery {
 
 /// Returns the requested page as JSON: the events, the sequence number to continue after, whether more events follow,
 /// the total number of events in the queue, and the id of this run of the gateway.
-pub(super) fn page(queue: &dyn Browse, asked: &EventQuery, run: Uuid) -> Result<Value, QueueError> {
+pub(super) fn page(queue: &dyn Browse, query: &EventQuery, run: Uuid) -> Result<Value, QueueError> {
     let mut found = Vec::new();
-    let mut after = asked.after;
+    let mut after = query.after;
     let mut read = 0;
-    let mut more = true;
-    while more && found.len() < asked.limit && read < MOST_READ {
-        let at_once = if asked.wanted.is_empty() {
-            asked.limit
+    let mut has_more = true;
+    while has_more && found.len() < query.limit && read < MAX_SCANNED {
+        let batch_size = if query.filters.is_empty() {
+            query.limit
         } else {
-            READ_AT_ONCE
+            READ_BATCH_SIZE
         };
-        let held = queue.list(after, at_once)?;
-        more = held.len() == at_once;
-        read += held.len();
-        for held in held {
-            if found.len() == asked.limit {
-                more = true;
+        let stored = queue.list(after, batch_size)?;
+        has_more = stored.len() == batch_size;
+        read += stored.len();
+        for stored in stored {
+            if found.len() == query.limit {
+                has_more = true;
                 break;
             }
-            after = held.sequence;
-            if asked.fits(&held) {
-                found.push(event(&held));
+            after = stored.sequence;
+            if query.matches(&stored) {
+                found.push(event(&stored));
             }
         }
     }
     // A full page may still be the last page, so check whether another event follows.
-    more = more && !queue.list(after, 1)?.is_empty();
+    has_more = has_more && !queue.list(after, 1)?.is_empty();
     Ok(json!({
         "events": found,
         "next": after,
-        "more": more,
+        "more": has_more,
         "total": queue.count()?,
         "queue": queue.summary(),
         "run": run,
@@ -98,24 +98,24 @@ pub(super) fn page(queue: &dyn Browse, asked: &EventQuery, run: Uuid) -> Result<
 }
 
 /// Converts a message to JSON. The attributes become an object, and the body is the text as stored in the queue.
-fn event(held: &StoredMessage) -> Value {
-    let message = &held.message;
+fn event(stored: &StoredMessage) -> Value {
+    let message = &stored.message;
     let attributes: Map<_, _> = message
         .attributes
         .iter()
         .map(|(name, value)| (name.to_string(), json!(value)))
         .collect();
     let mut event = json!({
-        "sequence": held.sequence,
-        "sent_at": held.sent_at,
+        "sequence": stored.sequence,
+        "sent_at": stored.sent_at,
         "deduplication_id": message.deduplication_id,
         "group_id": message.group_id,
         "attributes": attributes,
         "body": String::from_utf8_lossy(&message.body),
     });
-    if held.receives > 0 {
-        event["receives"] = held.receives.into();
-        event["visible_at"] = held.visible_at.into();
+    if stored.receives > 0 {
+        event["receives"] = stored.receives.into();
+        event["visible_at"] = stored.visible_at.into();
     }
     event
 }

@@ -53,6 +53,6 @@ pub(super) fn show(rejects: &RejectLog, delivery: &str) -> (StatusCode, Value) {
     }
 }
 
-fn not_found(why: &str) -> (StatusCode, Value) {
-    (StatusCode::NOT_FOUND, json!({ "error": why }))
+fn not_found(reason: &str) -> (StatusCode, Value) {
+    (StatusCode::NOT_FOUND, json!({ "error": reason }))
 }

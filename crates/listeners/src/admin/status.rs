@@ -62,7 +62,7 @@ pub struct QueueStatus {
 }
 
 impl SourceStatus {
-    fn of(source: &Source) -> Self {
+    fn from_source(source: &Source) -> Self {
         use OutcomeLabel::{
             Accepted, Duplicate, InFlight, Overloaded, PluginFault, Rejected, TooLarge, TooSlow,
             Unavailable,
@@ -95,14 +95,14 @@ impl<B: Backend> AdminHandler<B> {
             .tenants
             .load()
             .sources()
-            .map(|source| SourceStatus::of(source))
+            .map(|source| SourceStatus::from_source(source))
             .collect();
         sources.sort_unstable_by(|a, b| a.name.cmp(&b.name));
-        let (ready, troubles) = self.health();
+        let (ready, problems) = self.health();
         StatusReport {
             ready,
-            troubles,
-            refused_change: self.readiness.refused().as_deref().cloned(),
+            troubles: problems,
+            refused_change: self.readiness.reload_error().as_deref().cloned(),
             sources,
             queue: self.queue_status().filter(|_| self.is_gateway),
             spill: self.gateway.spill_status(),

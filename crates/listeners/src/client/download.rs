@@ -17,7 +17,7 @@ use tokio::time::timeout;
 use super::{ClientError, ListenerKind, with_token};
 
 /// How long the listener may send nothing. A gateway of an earlier release first finishes compacting its database.
-const SILENCE: Duration = Duration::from_secs(300);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// A response whose body is read as it arrives.
 pub struct Download {
@@ -39,7 +39,7 @@ impl Download {
         let endpoint = Endpoint::from(address);
         let response = endpoint.request(with_token(Request::get(target), token), String::new());
         let response = runtime
-            .block_on(async { timeout(SILENCE, response).await })
+            .block_on(async { timeout(IDLE_TIMEOUT, response).await })
             .unwrap_or_else(|elapsed| Err(RequestError::Exchange(elapsed.into())))
             .map_err(|error| ClientError::new(ListenerKind::Admin, address, error))?;
         let (head, body) = response.into_parts();
@@ -56,7 +56,7 @@ impl Read for Download {
     fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
         while self.unread.is_empty() {
             let body = &mut self.body;
-            let next = async { timeout(SILENCE, body.frame()).await };
+            let next = async { timeout(IDLE_TIMEOUT, body.frame()).await };
             let Some(frame) = self.runtime.block_on(next)? else {
                 return Ok(0);
             };

@@ -10,7 +10,7 @@ use tokio::time::{Instant, timeout, timeout_at};
 
 use super::Ingress;
 use super::early_reject::EarlyReject;
-use super::large::TURN;
+use super::large::BYTES_PER_TURN;
 use crate::budget::BudgetShare;
 use crate::{ConnectionLimits, RequestHandler as _};
 
@@ -78,20 +78,20 @@ impl<B: Backend> Ingress<B> {
         let mut all = Vec::new();
         while let Some(data) = reader.next(self.due(begun, reader.read)).await? {
             let read = first.len() + all.len();
-            let holds = self.capacity(read, all.capacity(), data.len());
+            let capacity = self.capacity(read, all.capacity(), data.len());
             let must_wait = reader.read > self.limits.max_body
                 || (is_large && (reader.read >= LARGE_START || share.is_crowded()));
-            if must_wait || !share.grow_to(head + holds) {
+            if must_wait || !share.grow_to(head + capacity) {
                 return if must_wait || is_large {
                     Box::pin(self.read_large(reader, [first, all.into(), data], share)).await
                 } else {
-                    Err(EarlyReject::NoRoom { read })
+                    Err(EarlyReject::BudgetExhausted { read })
                 };
             }
             if read == 0 {
                 first = data;
             } else if !data.is_empty() {
-                all.reserve_exact(holds - all.len());
+                all.reserve_exact(capacity - all.len());
                 all.extend_from_slice(&std::mem::take(&mut first));
                 all.extend_from_slice(&data);
             }
@@ -123,11 +123,11 @@ impl<B: Backend> Ingress<B> {
         .await
         .ok()
         .flatten()
-        .ok_or(EarlyReject::NoRoom { read })?;
+        .ok_or(EarlyReject::BudgetExhausted { read })?;
         let mut buffer = spare.take(size, reader.announced.is_some()).await;
         let all = &mut buffer.bytes;
         let mut begun = Instant::now();
-        let mut turn_ends = TURN;
+        let mut turn_ends = BYTES_PER_TURN;
         for part in start {
             all.extend_from_slice(&part);
         }
@@ -138,7 +138,7 @@ impl<B: Backend> Ingress<B> {
         while let Some(data) = reader.next(begun + allowed(reader.read - read)).await? {
             all.extend_from_slice(&data);
             if all.len() >= turn_ends {
-                turn_ends = all.len() + TURN;
+                turn_ends = all.len() + BYTES_PER_TURN;
                 begun += self.pacer.wait().await;
             } else {
                 tokio::task::yield_now().await;
@@ -147,14 +147,14 @@ impl<B: Backend> Ingress<B> {
         Ok(Bytes::from_owner(buffer))
     }
 
-    /// Returns the buffer capacity for the `read` bytes received so far plus `more`. If the current capacity `so_far`
+    /// Returns the buffer capacity for the `read` bytes received so far plus `extra`. If the current capacity `current_capacity`
     /// is too small, it is at least doubled, up to `max_body`, so that the body is not copied for every frame.
-    fn capacity(&self, read: usize, so_far: usize, more: usize) -> usize {
-        let needed = read + more;
-        if needed <= so_far || read == 0 {
-            return needed.max(so_far);
+    fn capacity(&self, read: usize, current_capacity: usize, extra: usize) -> usize {
+        let needed = read + extra;
+        if needed <= current_capacity || read == 0 {
+            return needed.max(current_capacity);
         }
-        needed.max(2 * so_far).min(self.limits.max_body)
+        needed.max(2 * current_capacity).min(self.limits.max_body)
     }
 
     /// Returns the deadline for the next bytes of a body, given that `read` bytes have arrived.

@@ -17,7 +17,7 @@ const INGRESS: &str = "hookgate::http::ingress";
 impl<B: Backend> Ingress<B> {
     /// Logs and records a delivery that was rejected before its body was fully read. Returns its outcome.
     #[cold]
-    pub(super) fn refuse_unread(
+    pub(super) fn reject_unread(
         &self,
         unread: &EarlyReject,
         source: &Source,
@@ -25,7 +25,7 @@ impl<B: Backend> Ingress<B> {
         announced: Option<u64>,
         arrival: (Uuid, u64),
     ) -> Outcome {
-        self.tell_unread(unread, source);
+        self.report_unread(unread, source);
         let outcome = unread.outcome();
         let cause = RejectCause::new(unread.kind(), &unread.reason(&self.limits, source));
         let request = RedactedRequest::unread(head, announced, Some(source));
@@ -35,11 +35,11 @@ impl<B: Backend> Ingress<B> {
     }
 
     /// Logs an early rejection. The operator needs to know, because the event is lost unless the provider retries.
-    fn tell_unread(&self, unread: &EarlyReject, source: &Source) {
-        let Some(line) = source.metrics.refused(unread.kind()) else {
+    fn report_unread(&self, unread: &EarlyReject, source: &Source) {
+        let Some(line) = source.metrics.record_rejection(unread.kind()) else {
             return;
         };
-        let left_out = line.left_out;
+        let left_out = line.suppressed;
         match unread {
             EarlyReject::TooLarge { size, max_body }
                 if Some(*max_body) == source.policy.max_body =>
@@ -70,7 +70,7 @@ impl<B: Backend> Ingress<B> {
                 left_out,
                 "too many requests at once: refused with 503 (`server.max_requests`)"
             ),
-            EarlyReject::NoRoom { read } => tracing::warn!(
+            EarlyReject::BudgetExhausted { read } => tracing::warn!(
                 target: INGRESS,
                 read,
                 memory_budget = self.limits.memory_budget,
@@ -80,7 +80,7 @@ impl<B: Backend> Ingress<B> {
             EarlyReject::Forbidden { kind, reason } => {
                 tracing::info!(target: INGRESS, kind, reason, left_out, "sender not allowed: refused with 403");
             }
-            EarlyReject::NotAsked => {
+            EarlyReject::NotRequested => {
                 tracing::info!(target: INGRESS, left_out, "the connection was not asked for a client certificate: refused with 503");
             }
             EarlyReject::Method(method) => tracing::info!(
@@ -93,7 +93,7 @@ impl<B: Backend> Ingress<B> {
 
     /// Logs and records a request whose path matches no source.
     #[cold]
-    pub(super) fn refuse_unroutable(
+    pub(super) fn reject_unroutable(
         &self,
         request: http::Request<Incoming>,
         delivery: Uuid,
@@ -111,7 +111,7 @@ impl<B: Backend> Ingress<B> {
         };
         if let Some(line) = self.gateway.telemetry.unroutable() {
             let path = shown_path(head.uri.path());
-            let left_out = line.left_out;
+            let left_out = line.suppressed;
             tracing::info!(target: INGRESS, %delivery, %sender, path, near, left_out, "{reason}: refused with {status}");
         }
         let clues = RejectHints {
@@ -146,7 +146,7 @@ impl<B: Backend> Ingress<B> {
 #[derive(Debug)]
 pub(super) enum EarlyReject {
     /// The connection was opened before any source required a client certificate.
-    NotAsked,
+    NotRequested,
     /// The source does not allow the sender's address or client certificate.
     Forbidden { kind: &'static str, reason: String },
     /// Sources do not accept this HTTP method.
@@ -158,7 +158,7 @@ pub(super) enum EarlyReject {
     /// Too many requests are in flight, either in total or for this source or connection.
     TooMany,
     /// The memory budget is exhausted.
-    NoRoom { read: usize },
+    BudgetExhausted { read: usize },
 }
 
 impl EarlyReject {
@@ -169,7 +169,7 @@ impl EarlyReject {
     fn reason(&self, limits: &ConnectionLimits, source: &Source) -> String {
         match self {
             Self::Forbidden { reason, .. } => reason.clone(),
-            Self::NotAsked => "the connection is older than the source's `client_certificate`, so the sender must reconnect".into(),
+            Self::NotRequested => "the connection is older than the source's `client_certificate`, so the sender must reconnect".into(),
 Self::Method(method) => format!("sources do not accept the method {method}"),
             Self::TooLarge { size, max_body } if Some(*max_body) == source.policy.max_body => {
                 format!(
@@ -188,19 +188,19 @@ Self::Method(method) => format!("sources do not accept the method {method}"),
                 "only {read} bytes of the body arrived in time (`server.body_timeout`, `server.min_body_rate`)"
             ),
             Self::TooMany => "too many requests in flight (`server.max_requests`)".into(),
-            Self::NoRoom { .. } => "the memory budget is exhausted (`server.memory_budget`)".into(),
+            Self::BudgetExhausted { .. } => "the memory budget is exhausted (`server.memory_budget`)".into(),
         }
     }
 
     fn kind(&self) -> &'static str {
         match self {
             Self::Forbidden { kind, .. } => kind,
-            Self::NotAsked => "reconnect",
+            Self::NotRequested => "reconnect",
             Self::Method(_) => "method",
             Self::TooLarge { .. } => "too-large",
             Self::TooSlow { .. } => "too-slow",
             Self::TooMany => "too-many",
-            Self::NoRoom { .. } => "no-memory",
+            Self::BudgetExhausted { .. } => "no-memory",
         }
     }
 
@@ -210,7 +210,9 @@ Self::Method(method) => format!("sources do not accept the method {method}"),
             Self::Method(_) => Outcome::Method,
             Self::TooLarge { .. } => Outcome::TooLarge,
             Self::TooSlow { .. } => Outcome::TooSlow,
-            Self::NotAsked | Self::TooMany | Self::NoRoom { .. } => Outcome::Unavailable,
+            Self::NotRequested | Self::TooMany | Self::BudgetExhausted { .. } => {
+                Outcome::Unavailable
+            }
         }
     }
 }

@@ -8,7 +8,7 @@ use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep};
 
 /// How much of a large body is read in one turn.
-pub(super) const TURN: usize = 256 << 10;
+pub(super) const BYTES_PER_TURN: usize = 256 << 10;
 
 /// Lets large bodies be read in turns, so that the runtime's threads remain free for small deliveries. A turn ends at the
 /// timer's next millisecond, which allows about 100 MiB/s for each core.
@@ -24,10 +24,10 @@ impl Default for ReadPacer {
 impl ReadPacer {
     /// Waits for the next turn, and returns how long that took.
     pub async fn wait(&self) -> Duration {
-        let began = Instant::now();
+        let started_at = Instant::now();
         let _turn = self.0.acquire().await;
         sleep(Duration::from_micros(1)).await;
-        began.elapsed()
+        started_at.elapsed()
     }
 }
 

@@ -41,7 +41,7 @@ impl<B> Ingress<B> {
         };
         let Some(chain) = &connection.certificates else {
             connection.close.notify_one();
-            return Err(EarlyReject::NotAsked);
+            return Err(EarlyReject::NotRequested);
         };
         chain
             .verify(rule, self.gateway.clock.wall_ms() / 1000)

@@ -102,7 +102,7 @@ mod tests {
     }
 
     #[test]
-    fn a_short_secret_is_refused_and_none_is_shown() {
+    fn a_short_secret_is_rejected_and_none_is_shown() {
         assert!(AccessSecret::new("").is_err());
         assert!(AccessSecret::new("0123456789abcde").is_err());
         let secret = AccessSecret::new("0123456789abcdef").unwrap();

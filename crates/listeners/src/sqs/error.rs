@@ -232,29 +232,29 @@ impl SqsError {
     }
 
     /// Converts the error into an HTTP response.
-    pub(super) fn answer(&self) -> Response<Full<Bytes>> {
+    pub(super) fn to_response(&self) -> Response<Full<Bytes>> {
         let body = json!({
             "__type": format!("com.amazonaws.sqs#{}", self.shape),
             "message": self.message,
         });
-        let mut answer = super::json(&body);
-        *answer.status_mut() = self.status;
+        let mut response = super::json(&body);
+        *response.status_mut() = self.status;
         let side = self.side();
         if let Ok(value) = HeaderValue::from_str(&format!("{};{side}", self.code)) {
-            answer.headers_mut().insert("x-amzn-query-error", value);
+            response.headers_mut().insert("x-amzn-query-error", value);
         }
-        answer
+        response
     }
 
     /// Converts the error into an HTTP response for a client of the Query protocol.
-    pub(super) fn xml_answer(&self) -> Response<Full<Bytes>> {
+    pub(super) fn xml_response(&self) -> Response<Full<Bytes>> {
         let id = uuid::Uuid::new_v4().to_string();
         let body = query_protocol::error_document(self.side(), self.code, &self.message, &id);
-        let mut answer = Response::new(Full::from(body));
-        *answer.status_mut() = self.status;
+        let mut response = Response::new(Full::from(body));
+        *response.status_mut() = self.status;
         let xml = HeaderValue::from_static("text/xml");
-        answer.headers_mut().insert(header::CONTENT_TYPE, xml);
-        answer
+        response.headers_mut().insert(header::CONTENT_TYPE, xml);
+        response
     }
 
     fn side(&self) -> &'static str {
@@ -269,7 +269,7 @@ pub(super) fn log_outage(outage: &OutageLog, operation: &str, result: &Result<Va
             cause: Some(error), ..
         }) => {
             if let Some(line) = outage.failed("consumer") {
-                tracing::warn!(target: LOG_TARGET, %error, left_out = line.left_out, "a consumer could not be served");
+                tracing::warn!(target: LOG_TARGET, %error, left_out = line.suppressed, "a consumer could not be served");
             }
         }
         // Operations that write nothing also succeed during an outage.

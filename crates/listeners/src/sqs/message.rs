@@ -30,26 +30,26 @@ pub(super) fn selects_all(name: &str) -> bool {
 /// Converts a message to JSON. `system` and `attributes` are the requested system and message attribute names. `arn` is
 /// the ARN of the queue that dead letters come from.
 pub(super) fn write(
-    taken: &ReceivedMessage,
+    received: &ReceivedMessage,
     system: &[String],
     attributes: &[String],
     arn: &str,
 ) -> Value {
-    let message = &taken.held.message;
+    let message = &received.stored.message;
     let mut json = json!({
-        "MessageId": message_id(taken),
-        "ReceiptHandle": taken.handle.text(),
+        "MessageId": message_id(received),
+        "ReceiptHandle": received.handle.text(),
         "MD5OfBody": HEXLOWER.encode(&Md5::digest(&message.body)),
         "Body": String::from_utf8_lossy(&message.body),
     });
-    let chosen = system_attributes(taken, system, arn);
+    let chosen = system_attributes(received, system, arn);
     if !chosen.is_empty() {
         json["Attributes"] = Value::Object(chosen);
     }
     let mut chosen: Vec<&(Cow<'_, str>, String)> = message
         .attributes
         .iter()
-        .filter(|(name, _)| is_asked(name, attributes))
+        .filter(|(name, _)| is_requested(name, attributes))
         .collect();
     if !chosen.is_empty() {
         chosen.sort_by(|(a, _), (b, _)| a.cmp(b));
@@ -64,36 +64,44 @@ pub(super) fn write(
 }
 
 /// Returns a message id that stays the same when the message is received again or moved to another queue.
-fn message_id(taken: &ReceivedMessage) -> String {
-    let held = &taken.held;
-    let known = format!("{} {}", held.sent_at, held.message.deduplication_id);
+fn message_id(received: &ReceivedMessage) -> String {
+    let stored = &received.stored;
+    let known = format!("{} {}", stored.sent_at, stored.message.deduplication_id);
     let digest = sha256(known.as_bytes());
     let mut id = [0; 16];
     id.copy_from_slice(&digest[..16]);
     uuid::Builder::from_custom_bytes(id).into_uuid().to_string()
 }
 
-fn system_attributes(taken: &ReceivedMessage, asked: &[String], arn: &str) -> Map<String, Value> {
-    let held = &taken.held;
-    let message = &taken.held.message;
+fn system_attributes(
+    received: &ReceivedMessage,
+    requested: &[String],
+    arn: &str,
+) -> Map<String, Value> {
+    let stored = &received.stored;
+    let message = &received.stored.message;
     let value = |name: &str| match name {
-        "ApproximateFirstReceiveTimestamp" => Some(taken.first_received.to_string()),
-        "ApproximateReceiveCount" => Some(held.receives.to_string()),
-        "DeadLetterQueueSourceArn" if taken.handle.queue == QueueId::Dead => Some(arn.to_owned()),
+        "ApproximateFirstReceiveTimestamp" => Some(received.first_received.to_string()),
+        "ApproximateReceiveCount" => Some(stored.receives.to_string()),
+        "DeadLetterQueueSourceArn" if received.handle.queue == QueueId::Dead => {
+            Some(arn.to_owned())
+        }
         // In a dead-letter queue, the original message id replaces the deduplication id (SQS developer guide, "Using
         // dead-letter queues").
-        "MessageDeduplicationId" if taken.handle.queue == QueueId::Dead => Some(message_id(taken)),
+        "MessageDeduplicationId" if received.handle.queue == QueueId::Dead => {
+            Some(message_id(received))
+        }
         "MessageDeduplicationId" => Some(message.deduplication_id.clone()),
         "MessageGroupId" => Some(message.group_id.clone()),
-        "SentTimestamp" => Some(taken.since.to_string()),
+        "SentTimestamp" => Some(received.since.to_string()),
         // Padded to 20 digits as in SQS, so that sequence numbers can be compared as strings.
-        "SequenceNumber" => Some(format!("{:020}", held.sequence)),
+        "SequenceNumber" => Some(format!("{:020}", stored.sequence)),
         _ => None,
     };
     let chosen = SYSTEM.into_iter().filter(|name| {
-        asked
+        requested
             .iter()
-            .any(|asked| selects_all(asked) || asked == name)
+            .any(|requested| selects_all(requested) || requested == name)
     });
     let chosen = chosen.filter_map(|name| Some((name.to_owned(), json!(value(name)?))));
     chosen.collect()
@@ -101,10 +109,10 @@ fn system_attributes(taken: &ReceivedMessage, asked: &[String], arn: &str) -> Ma
 
 /// Returns whether the request selects an attribute: by `All` or a wildcard, by its name, or by a prefix written
 /// as `PREFIX.*`.
-fn is_asked(name: &str, asked: &[String]) -> bool {
-    asked.iter().any(|asked| {
-        selects_all(asked) || asked == name || {
-            let prefix = asked.strip_suffix(".*");
+fn is_requested(name: &str, requested: &[String]) -> bool {
+    requested.iter().any(|requested| {
+        selects_all(requested) || requested == name || {
+            let prefix = requested.strip_suffix(".*");
             prefix.is_some_and(|prefix| name.starts_with(prefix))
         }
     })
@@ -135,17 +143,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn attributes_are_chosen_by_name_and_by_beginning() {
-        let asked = |asked: &[&str]| {
-            let asked: Vec<String> = asked.iter().map(|name| (*name).to_owned()).collect();
-            ["ce-id", "hookgate"].map(|name| is_asked(name, &asked))
+    fn attributes_are_chosen_by_name_and_by_prefix() {
+        let requested = |requested: &[&str]| {
+            let requested: Vec<String> = requested.iter().map(|name| (*name).to_owned()).collect();
+            ["ce-id", "hookgate"].map(|name| is_requested(name, &requested))
         };
-        assert_eq!(asked(&[]), [false, false]);
-        assert_eq!(asked(&["All"]), [true, true]);
-        assert_eq!(asked(&[".*"]), [true, true]);
-        assert_eq!(asked(&["*"]), [true, true]);
-        assert_eq!(asked(&["ce-.*"]), [true, false]);
-        assert_eq!(asked(&["hookgate", "other"]), [false, true]);
+        assert_eq!(requested(&[]), [false, false]);
+        assert_eq!(requested(&["All"]), [true, true]);
+        assert_eq!(requested(&[".*"]), [true, true]);
+        assert_eq!(requested(&["*"]), [true, true]);
+        assert_eq!(requested(&["ce-.*"]), [true, false]);
+        assert_eq!(requested(&["hookgate", "other"]), [false, true]);
     }
 
     #[test]

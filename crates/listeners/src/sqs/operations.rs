@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use hookgate_backend::queue::consume::{
-    Consume, HandleError, MOST_AT_ONCE, MoveStatus, MoveTask, QueueId, ReceiptHandle,
+    Consume, HandleError, MAX_BATCH_SIZE, MoveStatus, MoveTask, QueueId, ReceiptHandle,
     ReceiveRequest,
 };
 use hookgate_telemetry::Telemetry;
@@ -20,10 +20,10 @@ use super::message;
 const ACCOUNT: &str = "000000000000";
 
 /// The maximum duration of a long poll, in seconds (SQS API reference, ReceiveMessage, `WaitTimeSeconds`).
-const MOST_WAIT: i64 = 20;
+const MAX_WAIT: i64 = 20;
 
 /// The maximum visibility timeout, in seconds (SQS API reference, ReceiveMessage, `VisibilityTimeout`).
-const MOST_VISIBILITY: i64 = 43_200;
+const MAX_VISIBILITY: i64 = 43_200;
 
 /// The SQS operations that are denied, because only the gateway may send to the queues or configure them.
 const DENIED: [&str; 9] = [
@@ -57,7 +57,7 @@ const SERVED: [&str; 14] = [
 ];
 
 /// Returns the metric label for an operation. Unrecognized names become `unknown`, so clients cannot create new labels.
-pub(super) fn known(operation: &str) -> &'static str {
+pub(super) fn operation_label(operation: &str) -> &'static str {
     let all = SERVED.iter().chain(&DENIED);
     let known = all.copied().find(|known| *known == operation);
     known.unwrap_or("unknown")
@@ -155,21 +155,21 @@ fn queue(url: Option<&str>) -> Result<QueueId, SqsError> {
 fn bounded(
     value: Option<i64>,
     parameter: &str,
-    least: i64,
-    most: i64,
+    min: i64,
+    max: i64,
 ) -> Result<Option<u64>, SqsError> {
     let Some(value) = value else {
         return Ok(None);
     };
-    if !(least..=most).contains(&value) {
-        let reason = format!("Must be between {least} and {most}, if provided.");
+    if !(min..=max).contains(&value) {
+        let reason = format!("Must be between {min} and {max}, if provided.");
         return Err(SqsError::value(value, parameter, &reason));
     }
     Ok(u64::try_from(value).ok())
 }
 
 fn visibility(value: Option<i64>) -> Result<Option<Duration>, SqsError> {
-    let seconds = bounded(value, "VisibilityTimeout", 0, MOST_VISIBILITY)?;
+    let seconds = bounded(value, "VisibilityTimeout", 0, MAX_VISIBILITY)?;
     Ok(seconds.map(Duration::from_secs))
 }
 
@@ -188,11 +188,11 @@ fn attempt(id: Option<String>) -> Result<Option<String>, SqsError> {
 
 impl<C: Consume> SqsCall<'_, C> {
     /// Runs an operation and returns the JSON body of its response.
-    pub(super) async fn answer(&self, operation: &str, body: &[u8]) -> Result<Value, SqsError> {
+    pub(super) async fn respond(&self, operation: &str, body: &[u8]) -> Result<Value, SqsError> {
         match operation {
             "ReceiveMessage" => self.receive(parse(body)?).await,
-            "DeleteMessage" => self.one(parse(body)?, true).await,
-            "ChangeMessageVisibility" => self.one(parse(body)?, false).await,
+            "DeleteMessage" => self.single_entry(parse(body)?, true).await,
+            "ChangeMessageVisibility" => self.single_entry(parse(body)?, false).await,
             "DeleteMessageBatch" => self.batch(parse(body)?, true).await,
             "ChangeMessageVisibilityBatch" => self.batch(parse(body)?, false).await,
             "GetQueueUrl" => self.url_of(&parse(body)?),
@@ -219,13 +219,18 @@ impl<C: Consume> SqsCall<'_, C> {
 
     async fn receive(&self, input: ReceiveInput) -> Result<Value, SqsError> {
         let queue = queue(input.queue_url.as_deref())?;
-        let most = i64::try_from(MOST_AT_ONCE).unwrap_or(1);
-        let max = bounded(input.max_number_of_messages, "MaxNumberOfMessages", 1, most)?;
-        let wait = bounded(input.wait_time_seconds, "WaitTimeSeconds", 0, MOST_WAIT)?;
+        let limit = i64::try_from(MAX_BATCH_SIZE).unwrap_or(1);
+        let max = bounded(
+            input.max_number_of_messages,
+            "MaxNumberOfMessages",
+            1,
+            limit,
+        )?;
+        let wait = bounded(input.wait_time_seconds, "WaitTimeSeconds", 0, MAX_WAIT)?;
         let hidden = visibility(input.visibility_timeout)?;
         let mut system = input.message_system_attribute_names;
         system.extend(input.attribute_names);
-        let asked = ReceiveRequest {
+        let request = ReceiveRequest {
             capacity: None,
             max: max.and_then(|max| usize::try_from(max).ok()).unwrap_or(1),
             visibility: hidden.unwrap_or(self.queues.policy().visibility),
@@ -234,20 +239,20 @@ impl<C: Consume> SqsCall<'_, C> {
             stop: self.stop.clone(),
         };
         let waiting = self.telemetry.consumer_waits();
-        let taken = self.queues.receive(queue, &asked).await?;
+        let received = self.queues.receive(queue, &request).await?;
         drop(waiting);
-        if taken.is_empty() {
+        if received.is_empty() {
             return Ok(json!({}));
         }
         let arn = self.arn(QueueId::Events);
         let names = &input.message_attribute_names;
-        let messages = taken.iter();
-        let messages = messages.map(|taken| message::write(taken, &system, names, &arn));
+        let messages = received.iter();
+        let messages = messages.map(|received| message::write(received, &system, names, &arn));
         Ok(json!({ "Messages": messages.collect::<Vec<_>>() }))
     }
 
     /// Deletes one message, or changes its visibility.
-    async fn one(&self, input: HandleInput, deletes: bool) -> Result<Value, SqsError> {
+    async fn single_entry(&self, input: HandleInput, deletes: bool) -> Result<Value, SqsError> {
         let queue = queue(input.queue_url.as_deref())?;
         let text = input.receipt_handle;
         let text = text.ok_or_else(|| SqsError::missing("ReceiptHandle"))?;
@@ -274,8 +279,8 @@ impl<C: Consume> SqsCall<'_, C> {
         check_entries(&input.entries, deletes)?;
         let mut outcomes = Vec::new();
         let mut handles = Vec::new();
-        let mut places = Vec::new();
-        for (place, entry) in input.entries.iter().enumerate() {
+        let mut indexes = Vec::new();
+        for (index, entry) in input.entries.iter().enumerate() {
             let read = || {
                 let hidden = visibility(entry.visibility_timeout)?;
                 if !deletes && hidden.is_none() {
@@ -288,10 +293,10 @@ impl<C: Consume> SqsCall<'_, C> {
             match read() {
                 Ok(handle) => {
                     handles.push(handle);
-                    places.push(place);
+                    indexes.push(index);
                     outcomes.push(Ok(()));
                 }
-                Err(refusal) => outcomes.push(Err(refusal)),
+                Err(rejection) => outcomes.push(Err(rejection)),
             }
         }
         let done = match handles.is_empty() {
@@ -302,21 +307,21 @@ impl<C: Consume> SqsCall<'_, C> {
             }
             false => self.queues.hide(queue, handles).await?,
         };
-        for (place, done) in places.into_iter().zip(done) {
-            let handle = &input.entries[place].receipt_handle;
+        for (index, done) in indexes.into_iter().zip(done) {
+            let handle = &input.entries[index].receipt_handle;
             let refuse = |error: HandleError| SqsError::handle(error, handle, deletes);
-            outcomes[place] = done.map_err(refuse);
+            outcomes[index] = done.map_err(refuse);
         }
         let mut successful = Vec::new();
         let mut failed = Vec::new();
         for (entry, outcome) in input.entries.iter().zip(outcomes) {
             match outcome {
                 Ok(()) => successful.push(json!({ "Id": entry.id })),
-                Err(refusal) => failed.push(json!({
+                Err(rejection) => failed.push(json!({
                     "Id": entry.id,
-                    "Code": refusal.code,
-                    "Message": refusal.message,
-                    "SenderFault": refusal.is_sender,
+                    "Code": rejection.code,
+                    "Message": rejection.message,
+                    "SenderFault": rejection.is_sender,
                 })),
             }
         }
@@ -392,7 +397,7 @@ impl<C: Consume> SqsCall<'_, C> {
         set("VisibilityTimeout", policy.visibility.as_secs().to_string());
         set(
             "MessageRetentionPeriod",
-            policy.kept(queue).as_secs().to_string(),
+            policy.retention_for(queue).as_secs().to_string(),
         );
         set(
             "MaximumMessageSize",
@@ -429,8 +434,8 @@ impl<C: Consume> SqsCall<'_, C> {
         if let Some(to) = &input.destination_arn
             && named(to) != Some(QueueId::Events)
         {
-            let what = "Dead letters of this queue can only be moved to events.fifo.";
-            return Err(SqsError::unsupported(what));
+            let message = "Dead letters of this queue can only be moved to events.fifo.";
+            return Err(SqsError::unsupported(message));
         }
         let rate = input.max_number_of_messages_per_second;
         let rate = bounded(rate, "MaxNumberOfMessagesPerSecond", 1, 500)?;
@@ -446,14 +451,14 @@ impl<C: Consume> SqsCall<'_, C> {
 
     fn list_moves(&self, input: &MoveInput) -> Result<Value, SqsError> {
         dead_letters(input)?;
-        let most = bounded(input.max_results, "MaxResults", 1, 10)?.unwrap_or(1);
-        let most = usize::try_from(most).unwrap_or(1);
+        let max = bounded(input.max_results, "MaxResults", 1, 10)?.unwrap_or(1);
+        let max = usize::try_from(max).unwrap_or(1);
         let moves = self.queues.moves();
-        let shown = moves.iter().take(most).map(|task| self.moving(task));
+        let shown = moves.iter().take(max).map(|task| self.move_task_json(task));
         Ok(json!({ "Results": shown.collect::<Vec<_>>() }))
     }
 
-    fn moving(&self, task: &MoveTask) -> Value {
+    fn move_task_json(&self, task: &MoveTask) -> Value {
         let mut shown = json!({
             "Status": match task.state {
                 MoveStatus::Running => "RUNNING",
@@ -523,12 +528,12 @@ fn check_entries(entries: &[BatchEntry], deletes: bool) -> Result<(), SqsError> 
             "ChangeMessageVisibilityBatchRequestEntry"
         }));
     }
-    if entries.len() > MOST_AT_ONCE {
+    if entries.len() > MAX_BATCH_SIZE {
         return Err(SqsError::too_many(entries.len()));
     }
-    let of_id = |b: u8| b.is_ascii_alphanumeric() || b == b'-' || b == b'_';
+    let is_id_byte = |b: u8| b.is_ascii_alphanumeric() || b == b'-' || b == b'_';
     for (n, entry) in entries.iter().enumerate() {
-        if entry.id.is_empty() || entry.id.len() > 80 || !entry.id.bytes().all(of_id) {
+        if entry.id.is_empty() || entry.id.len() > 80 || !entry.id.bytes().all(is_id_byte) {
             return Err(SqsError::entry_id());
         }
         if entries[..n].iter().any(|before| before.id == entry.id) {

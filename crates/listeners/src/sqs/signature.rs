@@ -33,8 +33,8 @@ const ALWAYS_SIGNED: [&str; 3] = ["host", "x-amz-date", "x-amz-target"];
 
 /// Validates an access key id. The error describes the allowed format.
 pub fn key_id(text: &str) -> Result<String, &'static str> {
-    let fits = |b: u8| b.is_ascii_alphanumeric() || b == b'-' || b == b'_';
-    if (1..=128).contains(&text.len()) && text.bytes().all(fits) {
+    let is_allowed = |b: u8| b.is_ascii_alphanumeric() || b == b'-' || b == b'_';
+    if (1..=128).contains(&text.len()) && text.bytes().all(is_allowed) {
         Ok(text.to_owned())
     } else {
         Err("an access key id must consist of 1 to 128 letters, digits, `-` or `_`")
@@ -59,7 +59,7 @@ struct Authorization<'a> {
 }
 
 impl<'a> Authorization<'a> {
-    fn of(head: &'a Parts) -> Result<Self, SqsError> {
+    fn from_head(head: &'a Parts) -> Result<Self, SqsError> {
         let text = head.headers.get(header::AUTHORIZATION);
         let text = text.ok_or_else(SqsError::missing_token)?;
         let text = text.to_str().map_err(|_| SqsError::missing_token())?;
@@ -96,7 +96,7 @@ impl<'a> Authorization<'a> {
 
 /// Rejects a request whose access key id is not in `keys`. Does not verify the signature.
 pub(super) fn names_key(head: &Parts, keys: &AccessKeys) -> Result<(), SqsError> {
-    let id = Authorization::of(head)?.id;
+    let id = Authorization::from_head(head)?.id;
     keys.contains_key(id)
         .then_some(())
         .ok_or_else(SqsError::unknown_key)
@@ -105,7 +105,7 @@ pub(super) fn names_key(head: &Parts, keys: &AccessKeys) -> Result<(), SqsError>
 /// Returns whether a request is a GET whose signature is scoped to S3. Does not verify the signature.
 pub(super) fn is_for_s3(head: &Parts) -> bool {
     head.method == http::Method::GET
-        && Authorization::of(head).is_ok_and(|authorization| authorization.service == "s3")
+        && Authorization::from_head(head).is_ok_and(|authorization| authorization.service == "s3")
 }
 
 /// Verifies a request's signature.
@@ -115,7 +115,7 @@ pub(super) fn verify(
     keys: &AccessKeys,
     now: u64,
 ) -> Result<Signer, SqsError> {
-    let authorization = Authorization::of(head)?;
+    let authorization = Authorization::from_head(head)?;
     let is_sqs = !is_for_s3(head);
     if is_sqs && !head.headers.contains_key("x-amz-target") {
         return Err(SqsError::incomplete_signature(
@@ -270,12 +270,12 @@ mod tests {
             HEXLOWER.encode(&sha256(BODY))
         );
         let request = HEXLOWER.encode(&sha256(request.as_bytes()));
-        let of = format!("{}/eu-west-1/sqs/aws4_request", &date[..8]);
-        let to_sign = format!("{ALGORITHM}\n{date}\n{of}\n{request}");
+        let scope = format!("{}/eu-west-1/sqs/aws4_request", &date[..8]);
+        let to_sign = format!("{ALGORITHM}\n{date}\n{scope}\n{request}");
         let key = generate_signing_key(secret, moment(date).unwrap(), "eu-west-1", "sqs");
         let signature = calculate_signature(key, to_sign.as_bytes());
         let authorization = format!(
-            "{ALGORITHM} Credential={id}/{of}, SignedHeaders={names}, Signature={signature}"
+            "{ALGORITHM} Credential={id}/{scope}, SignedHeaders={names}, Signature={signature}"
         );
         let authorization = authorization.parse().unwrap();
         head.headers.insert("authorization", authorization);
@@ -286,11 +286,11 @@ mod tests {
         let verified = verify(head, body, &keys(), NOON);
         verified
             .map(|signer| signer.region)
-            .map_err(|refusal| refusal.code)
+            .map_err(|error| error.code)
     }
 
     #[test]
-    fn who_has_the_secret_is_known_and_nobody_else_is() {
+    fn only_a_client_with_the_secret_is_authenticated() {
         let good = signed("20231114T221320Z", SECRET, "worker");
         assert_eq!(code(&good, BODY), Ok("eu-west-1".into()));
         assert_eq!(code(&good, b"{ }"), Err("SignatureDoesNotMatch"));
@@ -311,7 +311,7 @@ mod tests {
     }
 
     #[test]
-    fn odd_targets_and_a_missing_host_are_refused_without_a_panic() {
+    fn odd_targets_and_a_missing_host_are_rejected_without_a_panic() {
         let long = format!("/?{}", "!".repeat(60_000));
         for target in [
             "*",
@@ -342,7 +342,7 @@ mod tests {
     }
 
     #[test]
-    fn what_lacks_a_part_is_refused_by_its_name() {
+    fn an_incomplete_signature_is_rejected_with_a_specific_error() {
         let mut head = signed("20231114T221320Z", SECRET, "worker");
         let whole = head.headers["authorization"].to_str().unwrap().to_owned();
         for (from, to) in [

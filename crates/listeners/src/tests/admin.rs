@@ -44,7 +44,7 @@ async fn operators(access: AdminAccess) -> Operators {
 }
 
 impl Operators {
-    async fn ask(&self, head: &str) -> String {
+    async fn send_request(&self, head: &str) -> String {
         let mut stream = TcpStream::connect(self.address).await.unwrap();
         let request = format!("{head}\r\nconnection: close\r\n\r\n");
         stream.write_all(request.as_bytes()).await.unwrap();
@@ -56,7 +56,7 @@ impl Operators {
             .gateway
             .backend
             .store
-            .look("claimed")
+            .get_claim("claimed")
             .await
             .unwrap()
     }
@@ -65,43 +65,49 @@ impl Operators {
 #[tokio::test]
 async fn a_rebinding_page_reads_no_event_and_forgets_no_claim() {
     let operators = operators(AdminAccess::default()).await;
-    let own = operators.address;
+    let address = operators.address;
     let before = format!("{:?}", operators.claim().await.unwrap());
     let forget =
         format!("POST /claims/claimed HTTP/1.1\r\ncontent-length: 0\r\n{FORGET_HEADER}: yes");
     let get = "GET /events HTTP/1.1".to_owned();
     let rejects = ["GET /rejects HTTP/1.1", "GET /rejects/an-id HTTP/1.1"].map(str::to_owned);
-    for asked in [&get, &forget].into_iter().chain(&rejects) {
+    for request in [&get, &forget].into_iter().chain(&rejects) {
         for from in [
             "host: evil.example".to_owned(),
-            format!("host: evil.example:{}", own.port()),
-            format!("host: {own}\r\nhost: evil.example"),
-            format!("host: {own}\r\norigin: http://evil.example"),
-            format!("host: {own}\r\norigin: http://{own}"),
-            format!("host: {own}\r\norigin: null"),
+            format!("host: evil.example:{}", address.port()),
+            format!("host: {address}\r\nhost: evil.example"),
+            format!("host: {address}\r\norigin: http://evil.example"),
+            format!("host: {address}\r\norigin: http://{address}"),
+            format!("host: {address}\r\norigin: null"),
             "host: 127.0.0.1.evil.example".to_owned(),
             "host: localhost.evil.example".to_owned(),
             "host: evil@127.0.0.1.example".to_owned(),
             "host: ".to_owned(),
         ] {
-            let answer = operators.ask(&format!("{asked}\r\n{from}")).await;
+            let response = operators
+                .send_request(&format!("{request}\r\n{from}"))
+                .await;
             // hyper rejects invalid HTTP with 400 before the handler sees the request.
             assert!(
-                ["403", "400"].contains(&status(&answer)),
-                "{from}: {answer}"
+                ["403", "400"].contains(&status(&response)),
+                "{from}: {response}"
             );
         }
     }
-    let answer = operators.ask(&format!("{get}\r\nhost: evil.example")).await;
-    assert!(content(&answer).contains("`admin.hosts`"), "{answer}");
-    let answer = operators
-        .ask("GET http://evil.example/events HTTP/1.1\r\nhost: 127.0.0.1")
+    let response = operators
+        .send_request(&format!("{get}\r\nhost: evil.example"))
         .await;
-    assert_eq!(status(&answer), "403", "{answer}");
+    assert!(content(&response).contains("`admin.hosts`"), "{response}");
+    let response = operators
+        .send_request("GET http://evil.example/events HTTP/1.1\r\nhost: 127.0.0.1")
+        .await;
+    assert_eq!(status(&response), "403", "{response}");
     assert_eq!(format!("{:?}", operators.claim().await.unwrap()), before);
     // The same request succeeds with an allowed host.
-    let answer = operators.ask(&format!("{get}\r\nhost: {own}")).await;
-    assert_eq!(status(&answer), "200", "{answer}");
+    let response = operators
+        .send_request(&format!("{get}\r\nhost: {address}"))
+        .await;
+    assert_eq!(status(&response), "200", "{response}");
 }
 
 #[tokio::test]
@@ -119,27 +125,27 @@ async fn addresses_localhost_and_configured_names_are_answered() {
         "LOCALHOST",
         "admin.internal:8081",
     ] {
-        let answer = operators
-            .ask(&format!("GET /events HTTP/1.1\r\nhost: {host}"))
+        let response = operators
+            .send_request(&format!("GET /events HTTP/1.1\r\nhost: {host}"))
             .await;
-        assert_eq!(status(&answer), "200", "{host}: {answer}");
+        assert_eq!(status(&response), "200", "{host}: {response}");
     }
     // A health check may omit the `Host` header.
-    let answer = operators.ask("GET /readyz HTTP/1.0").await;
-    assert_eq!(status(&answer), "503", "{answer}");
+    let response = operators.send_request("GET /readyz HTTP/1.0").await;
+    assert_eq!(status(&response), "503", "{response}");
 }
 
 #[tokio::test]
-async fn without_the_token_nothing_is_told_but_life_and_readiness() {
+async fn without_the_token_only_liveness_and_readiness_are_exposed() {
     let key = AdminToken::new(TOKEN.as_bytes()).unwrap();
     let operators = operators(AdminAccess {
         hosts: Vec::new(),
         token: Some(key),
     })
     .await;
-    let ask = async |target: &str, with: &str| {
+    let send = async |target: &str, with: &str| {
         let head = format!("{target} HTTP/1.1\r\nhost: localhost{with}");
-        operators.ask(&head).await
+        operators.send_request(&head).await
     };
     let right = format!("\r\nauthorization: Bearer {TOKEN}");
     let wrong = ["", "\r\nauthorization: Bearer ", "\r\nauthorization: é"];
@@ -160,27 +166,27 @@ async fn without_the_token_nothing_is_told_but_life_and_readiness() {
             "GET /claims/claimed",
             "GET /x",
         ] {
-            let answer = ask(target, wrong).await;
-            assert_eq!(status(&answer), "401", "{target} {wrong}: {answer}");
-            assert!(answer.contains("www-authenticate: Bearer"), "{answer}");
+            let response = send(target, wrong).await;
+            assert_eq!(status(&response), "401", "{target} {wrong}: {response}");
+            assert!(response.contains("www-authenticate: Bearer"), "{response}");
         }
-        let answer = operators.ask(&format!("{forget}{wrong}")).await;
-        assert_eq!(status(&answer), "401", "{answer}");
+        let response = operators.send_request(&format!("{forget}{wrong}")).await;
+        assert_eq!(status(&response), "401", "{response}");
         assert_eq!(
-            content(&ask("GET /readyz", wrong).await),
+            content(&send("GET /readyz", wrong).await),
             r#"{"ready":false}"#
         );
-        assert_eq!(content(&ask("GET /healthz", wrong).await), "ok\n");
+        assert_eq!(content(&send("GET /healthz", wrong).await), "ok\n");
     }
     assert!(operators.claim().await.is_some());
-    assert_eq!(status(&ask("GET /events", &right).await), "200");
-    assert!(ask("GET /readyz", &right).await.contains("troubles"));
-    let (told, _) = client::get_as(
+    assert_eq!(status(&send("GET /events", &right).await), "200");
+    assert!(send("GET /readyz", &right).await.contains("troubles"));
+    let (status_code, _) = client::get_as(
         Some(&AdminToken::new(TOKEN.as_bytes()).unwrap()),
         operators.address,
         "/metrics",
     )
     .await
     .unwrap();
-    assert_eq!(told, http::StatusCode::OK);
+    assert_eq!(status_code, http::StatusCode::OK);
 }

@@ -56,16 +56,16 @@ impl ClaimStore for Gated {
         self.pair.store.settle(settlement).await
     }
 
-    async fn release(&self, key: &str, token: ClaimToken, how: Release) -> Result<(), StoreError> {
-        self.pair.store.release(key, token, how).await
+    async fn release(&self, key: &str, token: ClaimToken, mode: Release) -> Result<(), StoreError> {
+        self.pair.store.release(key, token, mode).await
     }
 
-    async fn forget(&self, key: &str, asked: &ReopenRequest) -> Result<bool, StoreError> {
-        self.pair.store.forget(key, asked).await
+    async fn forget(&self, key: &str, request: &ReopenRequest) -> Result<bool, StoreError> {
+        self.pair.store.forget(key, request).await
     }
 
-    async fn look(&self, key: &str) -> Result<Option<Claim>, StoreError> {
-        self.pair.store.look(key).await
+    async fn get_claim(&self, key: &str) -> Result<Option<Claim>, StoreError> {
+        self.pair.store.get_claim(key).await
     }
 }
 
@@ -126,26 +126,26 @@ enum Hangup {
 }
 
 /// Sends a delivery, and disconnects when its processing has reached the gate.
-async fn deliver_and_hang_up(rig: &TestServer<Gated>, how: Hangup) {
+async fn deliver_and_hang_up(rig: &TestServer<Gated>, mode: Hangup) {
     let mut stream = TcpStream::connect(rig.address).await.unwrap();
     let reached = &rig.gateway.backend.reached;
-    if let Hangup::RstStream = how {
+    if let Hangup::RstStream = mode {
         let handshake =
             hyper::client::conn::http2::handshake(TokioExecutor::new(), TokioIo::new(stream));
         let (mut sender, connection) = handshake.await.unwrap();
         tokio::spawn(connection);
         let body = http_body_util::Full::new(bytes::Bytes::from_static(b"{}"));
         let request = Request::post("http://x/in/t/s").body(body).unwrap();
-        let answer = tokio::spawn(sender.send_request(request));
+        let response = tokio::spawn(sender.send_request(request));
         reached.acquire().await.unwrap().forget();
         // Dropping the response future resets the stream but keeps the connection open.
-        answer.abort();
-        let _ = answer.await;
+        response.abort();
+        let _ = response.await;
         return;
     }
     stream.write_all(REQUEST).await.unwrap();
     reached.acquire().await.unwrap().forget();
-    if let Hangup::Rst = how {
+    if let Hangup::Rst = mode {
         stream.set_zero_linger().unwrap();
     }
     drop(stream);
@@ -155,25 +155,25 @@ async fn deliver_and_hang_up(rig: &TestServer<Gated>, how: Hangup) {
 async fn a_leader_that_hangs_up_at_any_step_in_any_way_leaves_its_event_and_its_followers_alone() {
     use Gate::{AfterClaim, AfterSend, BeforeClaim, BeforeSend, BeforeSettle};
     for gate in [BeforeClaim, AfterClaim, BeforeSend, AfterSend, BeforeSettle] {
-        for how in [Hangup::Fin, Hangup::Rst, Hangup::RstStream] {
+        for mode in [Hangup::Fin, Hangup::Rst, Hangup::RstStream] {
             let rig = Arc::new(gated(gate).await);
-            deliver_and_hang_up(&rig, how).await;
+            deliver_and_hang_up(&rig, mode).await;
             let followers: Vec<_> = (0..FOLLOWERS)
                 .map(|_| {
                     let rig = Arc::clone(&rig);
                     tokio::spawn(async move { rig.exchange(REQUEST).await })
                 })
                 .collect();
-            while rig.plugin.asked().len() <= FOLLOWERS {
+            while rig.plugin.calls().len() <= FOLLOWERS {
                 tokio::task::yield_now().await;
             }
             rig.gateway.backend.opened.close();
             for follower in followers {
-                let answer = follower.await.unwrap();
-                assert_eq!(status(&answer), "200", "{gate:?} {how:?}: {answer}");
+                let response = follower.await.unwrap();
+                assert_eq!(status(&response), "200", "{gate:?} {mode:?}: {response}");
             }
             assert!(rig.gateway.drain(Duration::from_secs(30)).await);
-            assert_eq!(rig.messages(), 1, "{gate:?} {how:?}");
+            assert_eq!(rig.messages(), 1, "{gate:?} {mode:?}");
         }
     }
 }

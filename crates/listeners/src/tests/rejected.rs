@@ -25,9 +25,9 @@ async fn a_body_that_is_not_read_closes_the_connection_and_says_so() {
         ("POST /in/t/s", slow, "408"),
     ] {
         let request = format!("{line} HTTP/1.1\r\nhost: x\r\n{rest}");
-        let answer = all(&rig, request.as_bytes()).await;
-        assert_eq!(status(&answer), refused, "{answer}");
-        assert!(answer.contains(CLOSE), "{answer}");
+        let response = all(&rig, request.as_bytes()).await;
+        assert_eq!(status(&response), refused, "{response}");
+        assert!(response.contains(CLOSE), "{response}");
     }
 }
 
@@ -50,12 +50,12 @@ async fn a_body_of_exactly_the_limit_is_taken_and_one_byte_more_is_not() {
     };
     let rig = rig(roomy).await;
     let body = vec![b'x'; 4096];
-    let answer = rig.request("POST /in/t/s HTTP/1.1", &body).await;
-    assert_eq!(status(&answer), "202", "{answer}");
+    let response = rig.request("POST /in/t/s HTTP/1.1", &body).await;
+    assert_eq!(status(&response), "202", "{response}");
     assert_eq!(rig.last().body.len(), 4096);
-    let answer = rig
+    let response = rig
         .request("POST /in/t/s HTTP/1.1", &[&body[..], b"x"].concat())
         .await;
-    assert_eq!(status(&answer), "413", "{answer}");
+    assert_eq!(status(&response), "413", "{response}");
     assert_eq!(rig.messages(), 1);
 }

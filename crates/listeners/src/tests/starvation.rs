@@ -16,7 +16,7 @@ use super::*;
 const DEADLINE: Duration = Duration::from_secs(30);
 
 /// Returns the default limits, with long body timeouts and no limit on the connections per address.
-fn patient() -> ConnectionLimits {
+fn long_timeouts() -> ConnectionLimits {
     ConnectionLimits {
         body_timeout: Duration::from_secs(60),
         body_grace: Duration::from_secs(60),
@@ -58,14 +58,14 @@ async fn http2_to(
     (sender, closed)
 }
 
-async fn until(what: &str, holds: impl Fn() -> bool) {
+async fn until(description: &str, condition: impl Fn() -> bool) {
     let waiting = async {
-        while !holds() {
+        while !condition() {
             tokio::task::yield_now().await;
         }
     };
     let waited = timeout(DEADLINE, waiting).await;
-    assert!(waited.is_ok(), "never: {what}");
+    assert!(waited.is_ok(), "never: {description}");
 }
 
 /// Returns the bytes charged to the memory budget, which shows how many request heads and how much body data have
@@ -76,7 +76,7 @@ fn heads(rig: &TestServer) -> usize {
 
 #[tokio::test]
 async fn bodies_that_were_announced_and_never_sent_take_nothing_from_another_tenant() {
-    let rig = rig(patient()).await;
+    let rig = rig(long_timeouts()).await;
     let ways = ["transfer-encoding: chunked", "content-length: 1048576"];
     let mut open = Vec::new();
     for n in 0..512 {
@@ -91,16 +91,16 @@ async fn bodies_that_were_announced_and_never_sent_take_nothing_from_another_ten
     // Each request head is charged more than 20 bytes.
     until("all heads have come", || heads(&rig) > 512 * 20).await;
     for tenant in ["u", "t"] {
-        let answer = rig
+        let response = rig
             .request(&format!("POST /in/{tenant}/s HTTP/1.1"), b"{}")
             .await;
-        assert_eq!(status(&answer), "202", "{answer}");
+        assert_eq!(status(&response), "202", "{response}");
     }
 }
 
 #[tokio::test]
 async fn two_http2_connections_with_all_their_streams_open_take_nothing_from_another_tenant() {
-    let rig = rig(patient()).await;
+    let rig = rig(long_timeouts()).await;
     let mut open = Vec::new();
     for _ in 0..2 {
         let (mut sender, _) = http2_to(&rig).await;
@@ -113,10 +113,10 @@ async fn two_http2_connections_with_all_their_streams_open_take_nothing_from_ano
     let streams = 2 * MAX_STREAMS as usize;
     until("all streams are open", || heads(&rig) >= 7 * streams).await;
     for tenant in ["u", "t"] {
-        let answer = rig
+        let response = rig
             .request(&format!("POST /in/{tenant}/s HTTP/1.1"), b"{}")
             .await;
-        assert_eq!(status(&answer), "202", "{answer}");
+        assert_eq!(status(&response), "202", "{response}");
     }
 }
 
@@ -127,7 +127,7 @@ async fn a_source_that_is_flooded_with_parts_of_bodies_takes_no_more_than_its_pa
     let rig = rig(ConnectionLimits {
         max_body: 4096,
         memory_budget: 256 << 10,
-        ..patient()
+        ..long_timeouts()
     })
     .await;
     let refused = Arc::new(AtomicUsize::new(0));
@@ -138,8 +138,8 @@ async fn a_source_that_is_flooded_with_parts_of_bodies_takes_no_more_than_its_pa
         floods.push(tokio::spawn(async move {
             let head = b"POST /in/t/s HTTP/1.1\r\nhost: x\r\nconnection: close\r\ncontent-length: 4096\r\n\r\n";
             stream.write_all(&[head.as_slice(), &[b'x'; SENT]].concat()).await.unwrap();
-            let answer = read_all(&mut stream).await;
-            assert_eq!(status(&answer), "503", "{answer}");
+            let response = read_all(&mut stream).await;
+            assert_eq!(status(&response), "503", "{response}");
             refused.fetch_add(1, Ordering::SeqCst);
         }));
     }
@@ -151,23 +151,23 @@ async fn a_source_that_is_flooded_with_parts_of_bodies_takes_no_more_than_its_pa
     .await;
     assert!(held() <= 64 << 10, "{} bytes", held());
     let full = [b'y'; 4096];
-    let answer = rig.request("POST /in/t/s HTTP/1.1", &full).await;
-    assert_eq!(status(&answer), "503", "{answer}");
-    assert!(answer.contains("retry-after: "), "{answer}");
-    let answer = rig.request("POST /in/u/s HTTP/1.1", &full).await;
-    assert_eq!(status(&answer), "202", "{answer}");
+    let response = rig.request("POST /in/t/s HTTP/1.1", &full).await;
+    assert_eq!(status(&response), "503", "{response}");
+    assert!(response.contains("retry-after: "), "{response}");
+    let response = rig.request("POST /in/u/s HTTP/1.1", &full).await;
+    assert_eq!(status(&response), "202", "{response}");
     // Aborted requests release their share of the budget.
     floods.iter().for_each(tokio::task::JoinHandle::abort);
     until("all is given back", || held() == 0).await;
-    let answer = rig.request("POST /in/t/s HTTP/1.1", &full).await;
-    assert_eq!(status(&answer), "202", "{answer}");
+    let response = rig.request("POST /in/t/s HTTP/1.1", &full).await;
+    assert_eq!(status(&response), "202", "{response}");
 }
 
 #[tokio::test]
 async fn requests_in_flight_are_bounded_whatever_they_hold() {
     let rig = rig(ConnectionLimits {
         max_requests: 8,
-        ..patient()
+        ..long_timeouts()
     })
     .await;
     let head = b"POST /in/t/s HTTP/1.1\r\nhost: x\r\ntransfer-encoding: chunked\r\n\r\n";
@@ -178,10 +178,10 @@ async fn requests_in_flight_are_bounded_whatever_they_hold() {
         open.push(stream);
     }
     until("both have come", || heads(&rig) > 2 * 20).await;
-    let answer = rig.request("GET /in/t/s HTTP/1.1", b"").await;
-    assert_eq!(status(&answer), "503", "{answer}");
-    let answer = rig.request("POST /in/u/s HTTP/1.1", b"{}").await;
-    assert_eq!(status(&answer), "202", "{answer}");
+    let response = rig.request("GET /in/t/s HTTP/1.1", b"").await;
+    assert_eq!(status(&response), "503", "{response}");
+    let response = rig.request("POST /in/u/s HTTP/1.1", b"{}").await;
+    assert_eq!(status(&response), "202", "{response}");
 }
 
 #[tokio::test]
@@ -189,7 +189,7 @@ async fn a_body_that_trickles_is_cut_off_long_before_its_time_is_over() {
     let rig = rig(ConnectionLimits {
         body_grace: Duration::from_millis(200),
         min_body_rate: 1000,
-        ..patient()
+        ..long_timeouts()
     })
     .await;
     let stream = TcpStream::connect(rig.address).await.unwrap();
@@ -204,14 +204,14 @@ async fn a_body_that_trickles_is_cut_off_long_before_its_time_is_over() {
         }
         std::future::pending::<()>().await;
     };
-    let mut answer = Vec::new();
-    let reading = timeout(DEADLINE, from.read_to_end(&mut answer));
+    let mut response = Vec::new();
+    let reading = timeout(DEADLINE, from.read_to_end(&mut response));
     tokio::select! {
         _ = reading => {}
         () = trickle => {}
     }
-    let answer = String::from_utf8_lossy(&answer);
-    assert_eq!(status(&answer), "408", "{answer}");
+    let response = String::from_utf8_lossy(&response);
+    assert_eq!(status(&response), "408", "{response}");
     assert_eq!(rig.messages(), 0);
 }
 
@@ -221,16 +221,16 @@ async fn an_idle_http2_connection_that_answers_pings_is_closed_and_one_with_a_st
         idle_timeout: Duration::from_millis(200),
         // Also the interval at which a connection with a stream is checked for having become idle.
         header_timeout: Duration::from_secs(3),
-        ..patient()
+        ..long_timeouts()
     })
     .await;
     let (_idle, closed) = http2_to(&rig).await;
     let (mut busy, still_open) = http2_to(&rig).await;
-    let (body, comes) = mpsc::unbounded_channel();
+    let (body, receiver) = mpsc::unbounded_channel();
     let request = Request::post("http://x/in/t/s")
-        .body(Slowly(comes))
+        .body(Slowly(receiver))
         .unwrap();
-    let answer = tokio::spawn(busy.send_request(request));
+    let response = tokio::spawn(busy.send_request(request));
     let closed = timeout(DEADLINE, closed).await;
     assert!(closed.is_ok(), "the idle one is kept");
     // Wait for a second idle connection to time out. The busy connection has then outlived two idle timeouts.
@@ -239,40 +239,40 @@ async fn an_idle_http2_connection_that_answers_pings_is_closed_and_one_with_a_st
     assert!(!still_open.is_finished());
     body.send(Bytes::from_static(b"{}")).unwrap();
     drop(body);
-    assert_eq!(answer.await.unwrap().unwrap().status().as_u16(), 202);
+    assert_eq!(response.await.unwrap().unwrap().status().as_u16(), 202);
     let closed = timeout(DEADLINE, still_open).await;
     assert!(closed.is_ok(), "after its last stream it is kept");
 }
 
 /// Sends a `HEAD` request and reads the response.
-async fn ask(stream: &mut TcpStream) -> String {
+async fn send_request(stream: &mut TcpStream) -> String {
     let head = b"HEAD /in/t/nobody HTTP/1.1\r\nhost: x\r\n\r\n";
     stream.write_all(head).await.unwrap();
-    let mut answer = Vec::new();
-    while !answer.ends_with(b"\r\n\r\n") {
+    let mut response = Vec::new();
+    while !response.ends_with(b"\r\n\r\n") {
         assert_ne!(
-            timeout(DEADLINE, stream.read_buf(&mut answer))
+            timeout(DEADLINE, stream.read_buf(&mut response))
                 .await
                 .unwrap()
                 .unwrap(),
             0
         );
     }
-    String::from_utf8(answer).unwrap()
+    String::from_utf8(response).unwrap()
 }
 
 #[tokio::test]
 async fn a_quiet_connection_is_kept_for_longer_than_a_head_may_take_and_a_slow_head_is_not() {
     let rig = rig(ConnectionLimits {
         header_timeout: Duration::from_millis(200),
-        ..patient()
+        ..long_timeouts()
     })
     .await;
     let mut quiet = TcpStream::connect(rig.address).await.unwrap();
     sleep(Duration::from_millis(500)).await;
-    ask(&mut quiet).await;
+    send_request(&mut quiet).await;
     sleep(Duration::from_millis(500)).await;
-    ask(&mut quiet).await;
+    send_request(&mut quiet).await;
     quiet.write_all(b"GET /in").await.unwrap();
     assert_eq!(read_all(&mut quiet).await, "");
     let mut first = TcpStream::connect(rig.address).await.unwrap();
@@ -281,15 +281,15 @@ async fn a_quiet_connection_is_kept_for_longer_than_a_head_may_take_and_a_slow_h
 }
 
 #[tokio::test]
-async fn a_connection_on_which_nothing_is_asked_is_closed_in_the_end() {
+async fn a_connection_without_requests_is_eventually_closed() {
     let rig = rig(ConnectionLimits {
         idle_timeout: Duration::from_millis(200),
-        ..patient()
+        ..long_timeouts()
     })
     .await;
     let mut unused = TcpStream::connect(rig.address).await.unwrap();
     let mut used = TcpStream::connect(rig.address).await.unwrap();
-    ask(&mut used).await;
+    send_request(&mut used).await;
     for stream in [&mut unused, &mut used] {
         assert_eq!(read_all(stream).await, "");
     }
@@ -299,7 +299,7 @@ async fn a_connection_on_which_nothing_is_asked_is_closed_in_the_end() {
 async fn where_connections_run_out_the_longest_idle_goes_first() {
     let rig = rig(ConnectionLimits {
         max_connections: 3,
-        ..patient()
+        ..long_timeouts()
     })
     .await;
     let connect = || TcpStream::connect(rig.address);
@@ -308,24 +308,24 @@ async fn where_connections_run_out_the_longest_idle_goes_first() {
         .await
         .unwrap();
     let mut longest = connect().await.unwrap();
-    ask(&mut longest).await;
+    send_request(&mut longest).await;
     let mut idle = connect().await.unwrap();
-    ask(&mut idle).await;
+    send_request(&mut idle).await;
     let mut new = connect().await.unwrap();
-    ask(&mut new).await;
+    send_request(&mut new).await;
     assert_eq!(read_all(&mut longest).await, "");
-    ask(&mut idle).await;
+    send_request(&mut idle).await;
     busy.write_all(b"}").await.unwrap();
-    let mut answer = [0; 12];
-    busy.read_exact(&mut answer).await.unwrap();
-    assert_eq!(&answer, b"HTTP/1.1 202");
+    let mut response = [0; 12];
+    busy.read_exact(&mut response).await.unwrap();
+    assert_eq!(&response, b"HTTP/1.1 202");
 }
 
 #[tokio::test]
 async fn an_address_with_as_many_connections_as_it_may_have_gets_no_more() {
     let rig = rig(ConnectionLimits {
         max_connections_per_address: 2,
-        ..patient()
+        ..long_timeouts()
     })
     .await;
     let connect = || TcpStream::connect(rig.address);
@@ -340,6 +340,6 @@ async fn an_address_with_as_many_connections_as_it_may_have_gets_no_more() {
         rig.gateway.telemetry.connections().get() == 0
     })
     .await;
-    let answer = rig.request("POST /in/t/s HTTP/1.1", b"{}").await;
-    assert_eq!(status(&answer), "202", "{answer}");
+    let response = rig.request("POST /in/t/s HTTP/1.1", b"{}").await;
+    assert_eq!(status(&response), "202", "{response}");
 }

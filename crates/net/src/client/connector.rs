@@ -64,7 +64,11 @@ impl Connector {
         }
     }
 
-    async fn through(mut self, proxy: Intercept, target: Uri) -> Result<Stream, BoxError> {
+    async fn connect_via_proxy(
+        mut self,
+        proxy: Intercept,
+        target: Uri,
+    ) -> Result<Stream, BoxError> {
         let host = target.host().unwrap_or_default();
         self.resolver.check_proxied(host).await?;
         let is_proxy = target.scheme() == Some(&Scheme::HTTP);
@@ -107,7 +111,7 @@ impl Service<Uri> for Connector {
                 .has_override(target.host().unwrap_or_default())
             && let Some(intercept) = proxy.intercept(&target)
         {
-            return Box::pin(self.clone().through(intercept, target));
+            return Box::pin(self.clone().connect_via_proxy(intercept, target));
         }
         let connecting = self.direct.call(target);
         Box::pin(async {

@@ -90,16 +90,16 @@ pub enum UrlError {
 }
 
 impl Endpoint {
-    /// Parses a URL and resolves its host. Returns the endpoint, and the URL's path and query. The certificate `own` is
+    /// Parses a URL and resolves its host. Returns the endpoint, and the URL's path and query. The certificate `custom_certificate` is
     /// trusted even if no certificate authority signed it.
-    pub fn of_url(
+    pub fn from_url(
         url: &str,
-        own: Option<CertificateDer<'static>>,
+        custom_certificate: Option<CertificateDer<'static>>,
     ) -> Result<(Self, String), UrlError> {
         let url: Uri = url.trim().parse().map_err(|_| UrlError::Form)?;
         let (tls, usual_port) = match url.scheme_str() {
             Some("http") => (None, 80),
-            Some("https") => (Some(Arc::new(tls_config(own))), 443),
+            Some("https") => (Some(Arc::new(tls_config(custom_certificate))), 443),
             _ => return Err(UrlError::Form),
         };
         let authority = url.authority().filter(|it| !it.as_str().contains('@'));
@@ -198,9 +198,9 @@ impl Service<Uri> for Endpoint {
     }
 }
 
-/// Returns a client configuration that trusts the certificate `own` and the system's certificate authorities.
-fn tls_config(own: Option<CertificateDer<'static>>) -> ClientConfig {
-    let verifier = CertificateVerifier::pinning(own, tls::system_roots());
+/// Returns a client configuration that trusts the certificate `custom_certificate` and the system's certificate authorities.
+fn tls_config(custom_certificate: Option<CertificateDer<'static>>) -> ClientConfig {
+    let verifier = CertificateVerifier::pinning(custom_certificate, tls::system_roots());
     let builder = tls::client_builder().dangerous();
     builder
         .with_custom_certificate_verifier(Arc::new(verifier))

@@ -23,7 +23,7 @@ const TRANSPORT: &[&str] = &[
 ];
 
 /// Headers that Hookgate derives from the event, apart from `webhook-*` and `Content-Type`.
-const OWN: &[&str] = &["ce-*", "content-encoding", "idempotency-key", "traceparent"];
+const GATEWAY_HEADERS: &[&str] = &["ce-*", "content-encoding", "idempotency-key", "traceparent"];
 
 /// Other headers that are never forwarded.
 const WITHHELD: &[&str] = &[
@@ -98,7 +98,7 @@ pub(super) fn is_forwarded(name: &HeaderName, is_transparent: bool) -> bool {
 
 /// Returns whether only Hookgate may set this header.
 pub fn is_reserved(name: &HeaderName) -> bool {
-    let lists = [TRANSPORT, OWN, &["webhook-*"]];
+    let lists = [TRANSPORT, GATEWAY_HEADERS, &["webhook-*"]];
     lists.iter().any(|list| is_among(name, list))
 }
 

@@ -34,11 +34,11 @@ pub(super) fn join(
         _ => format!("{}{path}", base.path().trim_end_matches('/')),
     };
     let mut parameters: Vec<_> = pairs(base.query()).collect();
-    let own: Vec<_> = parameters.iter().map(|pair| name(pair)).collect();
+    let destination_names: Vec<_> = parameters.iter().map(|pair| name(pair)).collect();
     let mut has_whole_query = true;
     for pair in pairs(query) {
         let name = name(pair);
-        if own.contains(&name) || name == b"_method" {
+        if destination_names.contains(&name) || name == b"_method" {
             has_whole_query = false;
         } else {
             parameters.push(pair);

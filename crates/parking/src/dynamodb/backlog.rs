@@ -12,7 +12,7 @@ use futures_util::future::{join_all, try_join_all};
 use hookgate_delivery::parking::backlog::record::{BacklogId, KeyRecord, PlacedEntry};
 use hookgate_delivery::parking::backlog::settings::BacklogSettings;
 use hookgate_delivery::parking::backlog::store::{
-    BacklogStore, BacklogWrite, KeyLookup, StoreOverview, placed,
+    BacklogStore, BacklogWrite, KeyLookup, StoreOverview, placed_entry,
 };
 use hookgate_delivery::parking::store::ParkedStore as _;
 use hookgate_delivery::parking::{KEYS_PAGE, ParkingError};
@@ -21,7 +21,8 @@ use super::backlog_items::{
     SEPARATOR, SHARDS, WriteItems, entry_part_at, entry_prefix, parked_sort_key, shard,
 };
 use super::record::{
-    Item, as_bytes, as_number, as_text, at, key_at, key_partition, marker_at, number, read, text,
+    Item, as_bytes, as_number, as_text, key_at, key_partition, marker_at, number, primary_key,
+    read, text,
 };
 use super::{DynamoParking, ROUNDS};
 
@@ -135,7 +136,7 @@ impl DynamoParking {
             };
             bytes.extend_from_slice(read(&item, "entry", as_bytes)?);
         }
-        Ok(Some(placed(&id.key, position, &bytes)))
+        Ok(Some(placed_entry(&id.key, position, &bytes)))
     }
 
     /// Applies the writes of one shard. Returns their results with their indexes.
@@ -164,8 +165,8 @@ impl DynamoParking {
             let batch: Vec<_> = pending.drain(..count).collect();
             match self.transact(shard, &batch).await {
                 Ok(None) => results.extend(batch.iter().map(|(index, ..)| (*index, Ok(true)))),
-                Ok(Some(refused)) => {
-                    for (write, is_refused) in batch.into_iter().zip(refused) {
+                Ok(Some(failed_conditions)) => {
+                    for (write, is_refused) in batch.into_iter().zip(failed_conditions) {
                         if is_refused {
                             results.push((write.0, Ok(false)));
                         } else {
@@ -197,11 +198,11 @@ impl DynamoParking {
         }
         items
             .extend(self.total_items(shard, batch.iter().flat_map(|(_, write, _)| &write.change))?);
-        let refused = self.transaction(items).await?;
-        Ok(refused.map(|refused| {
+        let failed_conditions = self.transaction(items).await?;
+        Ok(failed_conditions.map(|failed_conditions| {
             firsts
                 .iter()
-                .map(|first| refused.get(*first) != Some(&false))
+                .map(|first| failed_conditions.get(*first) != Some(&false))
                 .collect()
         }))
     }
@@ -209,8 +210,10 @@ impl DynamoParking {
     /// Writes a progress record alone. A transaction would cost twice as much.
     async fn write_progress_only(&self, write: &BacklogWrite) -> Result<bool, ParkingError> {
         match &write.progress {
-            Some((effect, done)) if done.is_empty() => self.delete_progress(effect).await?,
-            Some((effect, done)) => self.write_progress(effect, done).await?,
+            Some((idempotency_key, done)) if done.is_empty() => {
+                self.delete_progress(idempotency_key).await?;
+            }
+            Some((idempotency_key, done)) => self.write_progress(idempotency_key, done).await?,
             None => {}
         }
         Ok(true)
@@ -244,7 +247,7 @@ impl BacklogStore for DynamoParking {
         Duration::from_secs(1)
     }
 
-    async fn lookup(&self, key: &str, effect: &str) -> Result<KeyLookup, ParkingError> {
+    async fn lookup(&self, key: &str, idempotency_key: &str) -> Result<KeyLookup, ParkingError> {
         let without_marker =
             async { Ok(!self.has_markers.load(Relaxed) && self.get(key_at(key)).await?.is_some()) };
         let ((has_marker, records), is_parked) =
@@ -252,7 +255,7 @@ impl BacklogStore for DynamoParking {
         Ok(KeyLookup {
             may_be_parked: has_marker || is_parked,
             records,
-            done: self.read_progress(effect).await?,
+            done: self.read_progress(idempotency_key).await?,
         })
     }
 
@@ -373,12 +376,12 @@ impl BacklogStore for DynamoParking {
     }
 
     async fn put_setting(&self, name: &str, value: &str) -> Result<(), ParkingError> {
-        let mut item = at("settings", name);
+        let mut item = primary_key("settings", name);
         item.insert("setting".into(), text(value));
         self.put(item).await
     }
 
     async fn remove_setting(&self, name: &str) -> Result<(), ParkingError> {
-        self.delete(at("settings", name)).await
+        self.delete(primary_key("settings", name)).await
     }
 }

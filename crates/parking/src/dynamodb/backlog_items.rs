@@ -25,7 +25,9 @@ use hookgate_delivery::parking::backlog::store::{BacklogWrite, KeyChange};
 use ring::digest::{SHA256, digest};
 
 use super::DynamoParking;
-use super::record::{Item, PART, at, done_at, done_item, key_partition, names, number, text};
+use super::record::{
+    Item, PART_BYTES, key_partition, names, number, primary_key, progress_item, progress_key, text,
+};
 
 /// The number of shards. It is part of the stored format.
 pub(super) const SHARDS: u8 = 8;
@@ -37,7 +39,7 @@ pub(super) fn shard(key: &str) -> u8 {
 }
 
 pub(super) fn record_at(id: &BacklogId) -> Item {
-    at(&key_partition(&id.key), &format!("k#{}", id.destination))
+    primary_key(&key_partition(&id.key), &format!("k#{}", id.destination))
 }
 
 pub(super) fn entry_prefix(id: &BacklogId) -> String {
@@ -52,7 +54,7 @@ pub(super) fn entry_part_at(id: &BacklogId, position: &str, part: usize) -> Item
             id.destination
         ),
     };
-    at(&key_partition(&id.key), &sort_key)
+    primary_key(&key_partition(&id.key), &sort_key)
 }
 
 pub(super) fn parked_sort_key(id: &BacklogId) -> String {
@@ -67,7 +69,7 @@ fn index_keys(record: Option<&KeyRecord>) -> Vec<Item> {
     let BacklogId { key, destination } = &record.id;
     let shard = shard(&record.id.key);
     let by_time = |(index, time): (&str, u64)| {
-        at(
+        primary_key(
             &format!("{index}#{shard}#{destination}"),
             &format!("{time:020}{SEPARATOR}{key}"),
         )
@@ -77,7 +79,10 @@ fn index_keys(record: Option<&KeyRecord>) -> Vec<Item> {
             .map(by_time)
             .into()
     } else {
-        vec![at(&format!("parked#{shard}"), &parked_sort_key(&record.id))]
+        vec![primary_key(
+            &format!("parked#{shard}"),
+            &parked_sort_key(&record.id),
+        )]
     }
 }
 
@@ -103,7 +108,7 @@ impl DynamoParking {
             let before = index_keys(change.before.as_ref());
             let after = index_keys(change.after.as_ref());
             for stale in before.iter().filter(|item| !after.contains(item)) {
-                items.push(self.delete_of(stale.clone())?);
+                items.push(self.delete_request(stale.clone())?);
             }
             let copy = record.filter(|_| {
                 change
@@ -116,27 +121,31 @@ impl DynamoParking {
                 .filter(|item| copy.is_some() || !before.contains(item))
             {
                 item.extend(copy.as_ref().map(|copy| ("record".to_owned(), text(copy))));
-                items.push(self.put_of(item)?);
+                items.push(self.put_request(item)?);
             }
             if let Some((position, entry)) = &change.add {
                 bytes += entry.len();
-                for (n, part) in entry.chunks(PART).enumerate() {
+                for (n, part) in entry.chunks(PART_BYTES).enumerate() {
                     let mut item = entry_part_at(&change.id, position, n);
                     item.insert("entry".into(), AttributeValue::B(Blob::new(part)));
-                    item.insert("parts".into(), number(entry.len().div_ceil(PART)));
-                    items.push(self.put_of(item)?);
+                    item.insert("parts".into(), number(entry.len().div_ceil(PART_BYTES)));
+                    items.push(self.put_request(item)?);
                 }
             }
             for (position, size) in &change.remove {
                 bytes += size;
-                for part in 0..size.div_ceil(PART) {
-                    items.push(self.delete_of(entry_part_at(&change.id, position, part))?);
+                for part in 0..size.div_ceil(PART_BYTES) {
+                    items.push(self.delete_request(entry_part_at(&change.id, position, part))?);
                 }
             }
         }
         match &write.progress {
-            Some((effect, done)) if done.is_empty() => items.push(self.delete_of(done_at(effect))?),
-            Some((effect, done)) => items.push(self.put_of(done_item(effect, done)?)?),
+            Some((idempotency_key, done)) if done.is_empty() => {
+                items.push(self.delete_request(progress_key(idempotency_key))?);
+            }
+            Some((idempotency_key, done)) => {
+                items.push(self.put_request(progress_item(idempotency_key, done)?)?);
+            }
             None => {}
         }
         Ok(WriteItems { items, bytes })
@@ -191,7 +200,7 @@ impl DynamoParking {
         let updates = differences
             .into_iter()
             .map(|((destination, tenant), difference)| {
-                let total = at(
+                let total = primary_key(
                     &format!("totals#{shard}"),
                     &format!("{destination}{SEPARATOR}{tenant}"),
                 );

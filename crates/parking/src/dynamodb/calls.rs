@@ -29,9 +29,9 @@ fn is_throttling(code: &str) -> bool {
     .any(|prefix| code.starts_with(prefix))
 }
 
-async fn give_way(round: u32) {
-    let most = 10 << round.min(6);
-    tokio::time::sleep(Duration::from_millis(fastrand::u64(0..most))).await;
+async fn back_off(round: u32) {
+    let max_delay_ms = 10 << round.min(6);
+    tokio::time::sleep(Duration::from_millis(fastrand::u64(0..max_delay_ms))).await;
 }
 
 impl DynamoParking {
@@ -65,9 +65,9 @@ impl DynamoParking {
     }
 
     pub(super) async fn get(&self, at: Item) -> Result<Option<Item>, ParkingError> {
-        let asked = self.client.get_item().table_name(&self.table);
-        let answer = asked.set_key(Some(at)).consistent_read(true).send().await;
-        Ok(answer.map_err(|error| self.failed(&error))?.item)
+        let request = self.client.get_item().table_name(&self.table);
+        let response = request.set_key(Some(at)).consistent_read(true).send().await;
+        Ok(response.map_err(|error| self.failed(&error))?.item)
     }
 
     /// Returns a query builder for all items of a partition.
@@ -110,13 +110,13 @@ impl DynamoParking {
         let mut items = Vec::new();
         let mut from = None;
         while items.len() < limit {
-            let mut asked = query.clone().set_exclusive_start_key(from);
-            if let Ok(most) = i32::try_from(limit - items.len()) {
-                asked = asked.limit(most);
+            let mut request = query.clone().set_exclusive_start_key(from);
+            if let Ok(max) = i32::try_from(limit - items.len()) {
+                request = request.limit(max);
             }
-            let answer = asked.send().await.map_err(|error| self.failed(&error))?;
-            items.extend(answer.items.unwrap_or_default());
-            from = answer.last_evaluated_key.filter(|key| !key.is_empty());
+            let response = request.send().await.map_err(|error| self.failed(&error))?;
+            items.extend(response.items.unwrap_or_default());
+            from = response.last_evaluated_key.filter(|key| !key.is_empty());
             if from.is_none() {
                 break;
             }
@@ -143,18 +143,18 @@ impl DynamoParking {
     pub(super) fn item<T>(
         &self,
         built: Result<T, BuildError>,
-        with: impl FnOnce(TransactWriteItemBuilder, T) -> TransactWriteItemBuilder,
+        set_operation: impl FnOnce(TransactWriteItemBuilder, T) -> TransactWriteItemBuilder,
     ) -> Result<TransactWriteItem, ParkingError> {
         let built = built.map_err(|error| self.broken(error.to_string()))?;
-        Ok(with(TransactWriteItem::builder(), built).build())
+        Ok(set_operation(TransactWriteItem::builder(), built).build())
     }
 
-    pub(super) fn put_of(&self, item: Item) -> Result<TransactWriteItem, ParkingError> {
+    pub(super) fn put_request(&self, item: Item) -> Result<TransactWriteItem, ParkingError> {
         let put = Put::builder().table_name(&self.table).set_item(Some(item));
         self.item(put.build(), TransactWriteItemBuilder::put)
     }
 
-    pub(super) fn delete_of(&self, at: Item) -> Result<TransactWriteItem, ParkingError> {
+    pub(super) fn delete_request(&self, at: Item) -> Result<TransactWriteItem, ParkingError> {
         let delete = Delete::builder().table_name(&self.table);
         let delete = delete.set_key(Some(at)).build();
         self.item(delete, TransactWriteItemBuilder::delete)
@@ -168,9 +168,9 @@ impl DynamoParking {
     ) -> Result<Option<Vec<bool>>, ParkingError> {
         let mut is_throttled = false;
         for round in 0..ROUNDS {
-            let asked = self.client.transact_write_items();
-            let asked = asked.set_transact_items(Some(items.clone()));
-            let Err(error) = asked.send().await else {
+            let request = self.client.transact_write_items();
+            let request = request.set_transact_items(Some(items.clone()));
+            let Err(error) = request.send().await else {
                 return Ok(None);
             };
             let Some(TransactWriteItemsError::TransactionCanceledException(cancelled)) =
@@ -179,19 +179,19 @@ impl DynamoParking {
                 return Err(self.failed(&error));
             };
             let reasons = cancelled.cancellation_reasons();
-            let refused: Vec<bool> = reasons
+            let failed_conditions: Vec<bool> = reasons
                 .iter()
                 .map(|reason| reason.code() == Some("ConditionalCheckFailed"))
                 .collect();
-            if refused.contains(&true) {
-                return Ok(Some(refused));
+            if failed_conditions.contains(&true) {
+                return Ok(Some(failed_conditions));
             }
             let codes = || reasons.iter().filter_map(|reason| reason.code());
             is_throttled = codes().any(is_throttling);
             if !is_throttled && !codes().any(|code| code == "TransactionConflict") {
                 return Err(self.failed(&error));
             }
-            give_way(round).await;
+            back_off(round).await;
         }
         Err(self.broken(if is_throttled {
             format!("{THROTTLED}: a transaction was cancelled {ROUNDS} times")
@@ -210,7 +210,7 @@ impl DynamoParking {
     ) -> Result<Option<Key>, ParkingError> {
         let values = values.into_iter();
         let values = values.map(|(name, value)| (name.to_owned(), value));
-        let asked = self
+        let request = self
             .client
             .update_item()
             .table_name(&self.table)
@@ -221,13 +221,15 @@ impl DynamoParking {
             .set_expression_attribute_names(Some(names(&[update, condition])))
             .set_expression_attribute_values(Some(values.collect()));
         for round in 0..ROUNDS {
-            let error = match asked.clone().send().await {
-                Ok(answer) => return parked_key(&answer.attributes.unwrap_or_default()).map(Some),
+            let error = match request.clone().send().await {
+                Ok(response) => {
+                    return parked_key(&response.attributes.unwrap_or_default()).map(Some);
+                }
                 Err(error) => error,
             };
             match error.as_service_error() {
                 Some(UpdateItemError::ConditionalCheckFailedException(_)) => return Ok(None),
-                Some(UpdateItemError::TransactionConflictException(_)) => give_way(round).await,
+                Some(UpdateItemError::TransactionConflictException(_)) => back_off(round).await,
                 _ => return Err(self.failed(&error)),
             }
         }
@@ -235,15 +237,15 @@ impl DynamoParking {
     }
 
     pub(super) async fn delete(&self, at: Item) -> Result<(), ParkingError> {
-        let asked = self.client.delete_item().table_name(&self.table);
-        let answer = asked.set_key(Some(at)).send().await;
-        answer.map(drop).map_err(|error| self.failed(&error))
+        let request = self.client.delete_item().table_name(&self.table);
+        let response = request.set_key(Some(at)).send().await;
+        response.map(drop).map_err(|error| self.failed(&error))
     }
 
     pub(super) async fn put(&self, item: Item) -> Result<(), ParkingError> {
-        let asked = self.client.put_item().table_name(&self.table);
-        let answer = asked.set_item(Some(item)).send().await;
-        answer.map(drop).map_err(|error| self.failed(&error))
+        let request = self.client.put_item().table_name(&self.table);
+        let response = request.set_item(Some(item)).send().await;
+        response.map(drop).map_err(|error| self.failed(&error))
     }
 
     /// Builds a transaction item that updates a key's record or an event's first item.

@@ -11,7 +11,7 @@ use hookgate_delivery::parking::backlog::store::BacklogStore;
 use hookgate_delivery::parking::store::ParkedStore as _;
 
 use super::DynamoParking;
-use super::record::{as_text, at, read, text};
+use super::record::{as_text, primary_key, read, text};
 
 /// The number of keys that are read concurrently.
 const CONCURRENT_KEYS: usize = 64;
@@ -24,12 +24,15 @@ impl DynamoParking {
     ) -> Result<String, ParkingError> {
         let put = Put::builder()
             .table_name(&self.table)
-            .set_item(Some(at("settings", name)))
+            .set_item(Some(primary_key("settings", name)))
             .item("setting", text(value))
             .condition_expression("attribute_not_exists(pk)");
         let put = self.item(put.build(), TransactWriteItemBuilder::put)?;
         self.transaction(vec![put]).await?;
-        let stored = self.get(at("settings", name)).await?.unwrap_or_default();
+        let stored = self
+            .get(primary_key("settings", name))
+            .await?
+            .unwrap_or_default();
         Ok(read(&stored, "setting", as_text)?.to_owned())
     }
 

@@ -14,11 +14,11 @@ use serde::{Deserialize, Serialize};
 pub(super) type Item = HashMap<String, AttributeValue>;
 
 /// The maximum number of event bytes per item, which is well below DynamoDB's item size limit of 400 KB.
-pub(super) const PART: usize = 300 << 10;
+pub(super) const PART_BYTES: usize = 300 << 10;
 
 /// How long a progress record is kept for an event that may be redelivered. This exceeds the maximum retention of a
 /// queue and its dead-letter queue combined (14 days each).
-const REMEMBERED: Duration = Duration::from_hours(30 * 24);
+const PROGRESS_TTL: Duration = Duration::from_hours(30 * 24);
 
 /// The mutable part of a parked event.
 #[derive(Serialize, Deserialize)]
@@ -41,27 +41,27 @@ pub(super) fn key_partition(key: &str) -> String {
 }
 
 pub(super) fn key_at(group: &str) -> Item {
-    at("keys", group)
+    primary_key("keys", group)
 }
 
 /// Returns the key of a parked key's marker. It sorts directly before the key's backlog records.
 pub(super) fn marker_at(group: &str) -> Item {
-    at(&key_partition(group), "k#")
+    primary_key(&key_partition(group), "k#")
 }
 
 pub(super) fn event_at(group: &str, sequence: &str) -> Item {
-    at(&key_partition(group), &format!("e#{sequence}"))
+    primary_key(&key_partition(group), &format!("e#{sequence}"))
 }
 
 pub(super) fn part_at(group: &str, sequence: &str, part: usize) -> Item {
-    at(&key_partition(group), &format!("p#{sequence}#{part:03}"))
+    primary_key(&key_partition(group), &format!("p#{sequence}#{part:03}"))
 }
 
-pub(super) fn done_at(known_by: &str) -> Item {
-    at(&format!("done#{known_by}"), "-")
+pub(super) fn progress_key(idempotency_key: &str) -> Item {
+    primary_key(&format!("done#{idempotency_key}"), "-")
 }
 
-pub(super) fn at(pk: &str, sk: &str) -> Item {
+pub(super) fn primary_key(pk: &str, sk: &str) -> Item {
     [("pk".to_owned(), text(pk)), ("sk".to_owned(), text(sk))].into()
 }
 
@@ -86,10 +86,10 @@ pub(super) fn unpacked(packed: &[u8]) -> Result<Event, ParkingError> {
 pub(super) fn read<'a, T>(
     item: &'a Item,
     name: &str,
-    of: impl Fn(&'a AttributeValue) -> Option<T>,
+    convert: impl Fn(&'a AttributeValue) -> Option<T>,
 ) -> Result<T, ParkingError> {
     item.get(name)
-        .and_then(of)
+        .and_then(convert)
         .ok_or_else(|| ParkingError::damaged(format!("`{name}` is missing or has the wrong type")))
 }
 
@@ -133,17 +133,17 @@ pub(super) fn names(expressions: &[&str]) -> HashMap<String, String> {
         .collect()
 }
 
-pub(super) fn done_item(known_by: &str, done: &[String]) -> Result<Item, ParkingError> {
+pub(super) fn progress_item(idempotency_key: &str, done: &[String]) -> Result<Item, ParkingError> {
     let now = hookgate_delivery::clock::wall_ms() / 1000;
-    let mut item = done_at(known_by);
+    let mut item = progress_key(idempotency_key);
     item.insert("done".into(), text(serde_json::to_string(done)?));
-    item.insert("expires_at".into(), number(now + REMEMBERED.as_secs()));
+    item.insert("expires_at".into(), number(now + PROGRESS_TTL.as_secs()));
     Ok(item)
 }
 
 impl EventState {
     /// Serializes the mutable part of an event for the `state` attribute of its first item.
-    pub(super) fn of(parked: &ParkedEvent) -> Result<AttributeValue, ParkingError> {
+    pub(super) fn encode(parked: &ParkedEvent) -> Result<AttributeValue, ParkingError> {
         let state = Self {
             parked_at: parked.parked_at,
             failed: parked.failed.clone(),
@@ -158,9 +158,9 @@ pub(super) fn items(parked: &ParkedEvent) -> Result<Vec<Item>, ParkingError> {
     let group = parked.event.group();
     let sequence = parked.event.sequence.as_str();
     let packed = packed(&parked.event)?;
-    let parts = packed.len().div_ceil(PART);
+    let parts = packed.len().div_ceil(PART_BYTES);
     let mut items = Vec::new();
-    for (n, part) in packed.chunks(PART).enumerate() {
+    for (n, part) in packed.chunks(PART_BYTES).enumerate() {
         let mut item = match n {
             0 => event_at(group, sequence),
             part => part_at(group, sequence, part),
@@ -168,9 +168,9 @@ pub(super) fn items(parked: &ParkedEvent) -> Result<Vec<Item>, ParkingError> {
         item.insert("event".into(), AttributeValue::B(Blob::new(part)));
         if n == 0 {
             let acknowledged = AttributeValue::Bool(parked.acknowledged);
-            item.insert("known_by".into(), text(parked.event.known_by()));
+            item.insert("known_by".into(), text(parked.event.idempotency_key()));
             item.insert("parts".into(), number(parts));
-            item.insert("state".into(), EventState::of(parked)?);
+            item.insert("state".into(), EventState::encode(parked)?);
             item.insert("acknowledged".into(), acknowledged);
         }
         items.push(item);

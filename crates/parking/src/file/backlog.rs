@@ -8,7 +8,7 @@ use hookgate_delivery::parking::ParkingError;
 use hookgate_delivery::parking::backlog::record::{BacklogId, KeyRecord, PlacedEntry};
 use hookgate_delivery::parking::backlog::settings::ENABLED_BY_DEFAULT;
 use hookgate_delivery::parking::backlog::store::{
-    BacklogStore, BacklogWrite, KeyLookup, StoreOverview, placed, result_per_write,
+    BacklogStore, BacklogWrite, KeyLookup, StoreOverview, placed_entry, result_per_write,
 };
 use redb::{ReadOnlyTable, ReadTransaction, ReadableTable as _, TableDefinition, TableError};
 
@@ -47,9 +47,9 @@ fn records(transaction: &ReadTransaction, key: &str) -> Result<Vec<KeyRecord>, P
 fn lookup(
     transaction: &ReadTransaction,
     key: &str,
-    effect: &str,
+    idempotency_key: &str,
 ) -> Result<KeyLookup, ParkingError> {
-    let done = transaction.open_table(PROGRESS)?.get(effect)?;
+    let done = transaction.open_table(PROGRESS)?.get(idempotency_key)?;
     Ok(KeyLookup {
         may_be_parked: transaction.open_table(KEYS)?.get(key)?.is_some(),
         records: records(transaction, key)?,
@@ -91,17 +91,17 @@ impl BacklogStore for FileParking {
         super::space::reclaim(self).await;
     }
 
-    async fn lookup(&self, key: &str, effect: &str) -> Result<KeyLookup, ParkingError> {
+    async fn lookup(&self, key: &str, idempotency_key: &str) -> Result<KeyLookup, ParkingError> {
         // Every event needs this lookup, which is cheaper than switching to a blocking thread.
         if let Some(found) = self
             .file
-            .read_now(|transaction| lookup(transaction, key, effect))
+            .read_now(|transaction| lookup(transaction, key, idempotency_key))
         {
             return Ok(found);
         }
         let key = key.to_owned();
-        let effect = effect.to_owned();
-        self.read(move |transaction| lookup(transaction, &key, &effect))
+        let idempotency_key = idempotency_key.to_owned();
+        self.read(move |transaction| lookup(transaction, &key, &idempotency_key))
             .await
     }
 
@@ -128,7 +128,7 @@ impl BacklogStore for FileParking {
             let rows = table.range((&*key, &*destination, &*from)..(&*key, &*next, ""))?;
             let entries = rows.take(limit).map(|row| {
                 let (at, bytes) = row?;
-                Ok(placed(&key, at.value().2, bytes.value()))
+                Ok(placed_entry(&key, at.value().2, bytes.value()))
             });
             entries.collect()
         })

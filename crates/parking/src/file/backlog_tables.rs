@@ -70,10 +70,12 @@ impl<'a> BacklogTables<'a> {
                 change.count(&mut differences);
             }
             match &write.progress {
-                Some((effect, done)) if done.is_empty() => drop(self.progress.remove(&**effect)?),
-                Some((effect, done)) => drop(
+                Some((idempotency_key, done)) if done.is_empty() => {
+                    drop(self.progress.remove(&**idempotency_key)?);
+                }
+                Some((idempotency_key, done)) => drop(
                     self.progress
-                        .insert(&**effect, &*serde_json::to_vec(done)?)?,
+                        .insert(&**idempotency_key, &*serde_json::to_vec(done)?)?,
                 ),
                 None => {}
             }

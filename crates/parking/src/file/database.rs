@@ -26,7 +26,7 @@ pub const FILE: &str = "parking.redb";
 pub const UNFINISHED: &str = "UNFINISHED";
 
 /// The size of the page cache in bytes. The default in redb is 1 GiB.
-const CACHE: usize = 6 << 20;
+const CACHE_BYTES: usize = 6 << 20;
 
 /// The minimum interval between attempts to reopen the file. Each attempt reads the whole file.
 const REOPEN_AFTER: Duration = Duration::from_secs(1);
@@ -56,7 +56,7 @@ fn builder() -> Builder {
     let mut builder = Builder::new();
     builder
         .set_check_integrity_on_open(true)
-        .set_cache_size(CACHE);
+        .set_cache_size(CACHE_BYTES);
     builder
 }
 
@@ -120,7 +120,7 @@ impl ParkingFile {
         // Sync the directory, because a new file survives a power failure only if its directory entry does.
         let synced = fs::File::open(directory.join(".")).and_then(|directory| directory.sync_all());
         synced
-            .and_then(|()| Self::with(path, DatabaseHandle::Writable(database)))
+            .and_then(|()| Self::from_handle(path, DatabaseHandle::Writable(database)))
             .map_err(unusable)
     }
 
@@ -146,10 +146,10 @@ impl ParkingFile {
         let database = std::panic::catch_unwind(|| builder().open_read_only(&path))
             .ok()?
             .ok()?;
-        Self::with(path, DatabaseHandle::ReadOnly(database)).ok()
+        Self::from_handle(path, DatabaseHandle::ReadOnly(database)).ok()
     }
 
-    fn with(path: PathBuf, handle: DatabaseHandle) -> std::io::Result<Self> {
+    fn from_handle(path: PathBuf, handle: DatabaseHandle) -> std::io::Result<Self> {
         Ok(Self {
             inode: Some(path.metadata()?.ino()),
             path,

@@ -79,7 +79,7 @@ mod tests {
         clippy::disallowed_methods,
         reason = "stands in for a read that blocks its thread"
     )]
-    async fn few_reads_run_at_once_and_a_panic_affects_no_other_read() {
+    async fn concurrent_reads_are_bounded_and_a_panic_affects_no_other_read() {
         let queue = ReadQueue::default();
         let running = Arc::new(AtomicUsize::new(0));
         let reads = (0..50).map(|n| {

@@ -42,8 +42,8 @@ pub fn verify(transaction: &ReadTransaction) -> Result<(), ParkingError> {
     for row in transaction.open_table(BACKLOG_KEYS)?.iter()? {
         let record: KeyRecord = json(row?.1.value())?;
         for _ in 0..record.events {
-            let (place, stored) = entries.next().ok_or_else(mismatch)??;
-            let (key, destination, _) = place.value();
+            let (location, stored) = entries.next().ok_or_else(mismatch)??;
+            let (key, destination, _) = location.value();
             if key != record.id.key || destination != record.id.destination {
                 return Err(mismatch());
             }
@@ -135,11 +135,11 @@ pub fn adopt(
     let Ok(parked) = decode_parked(stored) else {
         return Ok(false);
     };
-    let place = (parked.event.group(), &*parked.event.sequence);
-    let is_owed = !has_all_keys || transaction.open_table(KEYS)?.get(place.0)?.is_some();
+    let location = (parked.event.group(), &*parked.event.sequence);
+    let is_owed = !has_all_keys || transaction.open_table(KEYS)?.get(location.0)?.is_some();
     let mut events = transaction.open_table(EVENTS)?;
-    if is_owed && events.get(place)?.is_none() {
-        events.insert(place, stored)?;
+    if is_owed && events.get(location)?.is_none() {
+        events.insert(location, stored)?;
     }
     Ok(is_owed)
 }

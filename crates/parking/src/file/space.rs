@@ -95,8 +95,8 @@ pub(super) async fn reclaim(parking: &FileParking) {
             continue;
         };
         let is_draining = count < std::mem::replace(&mut previous_count, count) && count > 0;
-        let began = Instant::now();
-        if began < next_measurement && count * 2 >= measured_count {
+        let started_at = Instant::now();
+        if started_at < next_measurement && count * 2 >= measured_count {
             continue;
         }
         match parking
@@ -109,6 +109,6 @@ pub(super) async fn reclaim(parking: &FileParking) {
             }
         }
         measured_count = count;
-        next_measurement = Instant::now() + began.elapsed() * PAUSE_FACTOR;
+        next_measurement = Instant::now() + started_at.elapsed() * PAUSE_FACTOR;
     }
 }

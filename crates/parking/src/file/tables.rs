@@ -7,7 +7,7 @@ use hookgate_delivery::event::Event;
 use hookgate_delivery::parking::command::Change;
 use hookgate_delivery::parking::damaged::parked_or_placeholder;
 use hookgate_delivery::parking::{
-    FINISHED, Key, KeyState, NEXT_PLACE, ParkedEvent, ParkingError, checksum,
+    COLLISION_SUFFIX, FINISHED, Key, KeyState, ParkedEvent, ParkingError, checksum,
 };
 use redb::{ReadableTable as _, Table, TableDefinition, WriteTransaction};
 use serde::de::DeserializeOwned;
@@ -59,8 +59,8 @@ impl<'a> Tables<'a> {
         Ok(found.map(|event| parked_or_placeholder(group, sequence, event.value())))
     }
 
-    fn done(&self, known_by: &str) -> Result<Vec<String>, ParkingError> {
-        let found = self.progress.get(known_by)?;
+    fn done(&self, idempotency_key: &str) -> Result<Vec<String>, ParkingError> {
+        let found = self.progress.get(idempotency_key)?;
         found.map_or(Ok(Vec::new()), |done| json(done.value()))
     }
 
@@ -73,14 +73,15 @@ impl<'a> Tables<'a> {
 
     /// Returns the position for an event, skipping positions occupied by other events, and the event's stored record if
     /// there is one.
-    fn place(&self, event: &Event) -> Result<(String, Option<ParkedEvent>), ParkingError> {
+    fn find_position(&self, event: &Event) -> Result<(String, Option<ParkedEvent>), ParkingError> {
         let mut sequence = event.sequence.clone();
         loop {
             match self.event(event.group(), &sequence)? {
                 Some(other)
-                    if other.event.known_by() != event.known_by() || other.event.is_damaged() =>
+                    if other.event.idempotency_key() != event.idempotency_key()
+                        || other.event.is_damaged() =>
                 {
-                    sequence.push(NEXT_PLACE);
+                    sequence.push(COLLISION_SUFFIX);
                 }
                 stored => return Ok((sequence, stored)),
             }
@@ -89,14 +90,14 @@ impl<'a> Tables<'a> {
 
     /// Stores an event and increments its key's event count, unless the event is already stored.
     fn add(&mut self, mut parked: ParkedEvent, mut key: Key) -> Result<(), ParkingError> {
-        let (sequence, None) = self.place(&parked.event)? else {
+        let (sequence, None) = self.find_position(&parked.event)? else {
             return Ok(());
         };
         parked.event.sequence = sequence;
         key.events += 1;
         self.put(&parked)?;
         self.set_key(parked.event.group(), &key)?;
-        self.forget(parked.event.known_by())
+        self.forget(parked.event.idempotency_key())
     }
 
     pub fn park(&mut self, parked: ParkedEvent, now: u64) -> Result<(), ParkingError> {
@@ -115,19 +116,19 @@ impl<'a> Tables<'a> {
         let Some(key) = self.key(event.group())? else {
             return Ok(false);
         };
-        let done = self.done(event.known_by())?;
+        let done = self.done(event.idempotency_key())?;
         let parked = ParkedEvent::waiting(event, done, now);
         self.add(parked, key).map(|()| true)
     }
 
     pub fn acknowledged(&mut self, event: &Event) -> Result<(), ParkingError> {
-        match self.place(event)?.1 {
+        match self.find_position(event)?.1 {
             Some(parked) => self.put(&ParkedEvent {
                 acknowledged: true,
                 ..parked
             }),
             // The event was removed in the meantime, so its progress record is no longer needed.
-            None => self.forget(event.known_by()),
+            None => self.forget(event.idempotency_key()),
         }
     }
 
@@ -143,7 +144,7 @@ impl<'a> Tables<'a> {
         if !parked.event.is_damaged() {
             self.put(&parked)?;
         }
-        self.forget(parked.event.known_by())?;
+        self.forget(parked.event.idempotency_key())?;
         let earlier = (group, "")..(group, parked.event.sequence.as_str());
         if self.events.range(earlier)?.next().is_some() {
             return Ok(());
@@ -152,14 +153,14 @@ impl<'a> Tables<'a> {
         self.set_key(group, &Key { state, ..key })
     }
 
-    pub fn progress(&mut self, known_by: &str, done: &[String]) -> Result<(), ParkingError> {
+    pub fn progress(&mut self, idempotency_key: &str, done: &[String]) -> Result<(), ParkingError> {
         self.progress
-            .insert(known_by, serde_json::to_vec(done)?.as_slice())?;
+            .insert(idempotency_key, serde_json::to_vec(done)?.as_slice())?;
         Ok(())
     }
 
-    pub fn forget(&mut self, known_by: &str) -> Result<(), ParkingError> {
-        self.progress.remove(known_by)?;
+    pub fn forget(&mut self, idempotency_key: &str) -> Result<(), ParkingError> {
+        self.progress.remove(idempotency_key)?;
         Ok(())
     }
 
@@ -169,11 +170,11 @@ impl<'a> Tables<'a> {
         let Some(parked) = self.event(group, sequence)? else {
             return Ok(self.key(group)?.is_none());
         };
-        let known_by = parked.event.known_by();
+        let idempotency_key = parked.event.idempotency_key();
         if parked.acknowledged {
-            self.forget(known_by)?;
+            self.forget(idempotency_key)?;
         } else {
-            self.progress(known_by, &[FINISHED.to_owned()])?;
+            self.progress(idempotency_key, &[FINISHED.to_owned()])?;
         }
         self.events.remove((group, sequence))?;
         match self.key(group)? {

@@ -11,7 +11,7 @@ use hookgate_delivery::outcome::Failure;
 use hookgate_delivery::parking::ParkingError;
 use hookgate_delivery::parking::backlog::record::{BacklogId, KeyRecord, PlacedEntry};
 use hookgate_delivery::parking::backlog::store::{
-    BacklogStore, BacklogWrite, KeyChange, KeyLookup, StoreOverview, placed, result_per_write,
+    BacklogStore, BacklogWrite, KeyChange, KeyLookup, StoreOverview, placed_entry, result_per_write,
 };
 use hookgate_delivery::program;
 use hookgate_postgres::session::{Parameter, Session};
@@ -184,18 +184,20 @@ async fn replace_progress(
     session: &Session<'_>,
     writes: &[&BacklogWrite],
 ) -> Result<(), ParkingError> {
-    let mut effects = Vec::<&str>::new();
+    let mut idempotency_keys = Vec::<&str>::new();
     let mut lists = Vec::new();
-    for (effect, done) in writes.iter().flat_map(|write| &write.progress) {
-        effects.push(effect);
+    for (idempotency_key, done) in writes.iter().flat_map(|write| &write.progress) {
+        idempotency_keys.push(idempotency_key);
         lists.push(
             (!done.is_empty())
                 .then(|| serde_json::to_string(done))
                 .transpose()?,
         );
     }
-    if !effects.is_empty() {
-        session.rows(REPLACE_PROGRESS, &[&effects, &lists]).await?;
+    if !idempotency_keys.is_empty() {
+        session
+            .rows(REPLACE_PROGRESS, &[&idempotency_keys, &lists])
+            .await?;
     }
     Ok(())
 }
@@ -226,10 +228,10 @@ impl PostgresParking {
     async fn read_backlog(
         &self,
         sql: &str,
-        with: &[&dyn Parameter],
+        parameters: &[&dyn Parameter],
     ) -> Result<Vec<Row>, ParkingError> {
         if self.has_backlog().await? {
-            self.read(sql, with).await
+            self.read(sql, parameters).await
         } else {
             Ok(Vec::new())
         }
@@ -259,8 +261,8 @@ impl BacklogStore for PostgresParking {
         true
     }
 
-    async fn lookup(&self, key: &str, effect: &str) -> Result<KeyLookup, ParkingError> {
-        self.look_up(key, effect).await
+    async fn lookup(&self, key: &str, idempotency_key: &str) -> Result<KeyLookup, ParkingError> {
+        self.look_up(key, idempotency_key).await
     }
 
     async fn records(&self, key: &str) -> Result<Vec<KeyRecord>, ParkingError> {
@@ -281,7 +283,7 @@ impl BacklogStore for PostgresParking {
             .read_backlog(page, &[&id.key, &id.destination, &from, &number(limit)])
             .await?;
         rows.iter()
-            .map(|row| Ok(placed(&id.key, row.try_get(0)?, row.try_get(1)?)))
+            .map(|row| Ok(placed_entry(&id.key, row.try_get(0)?, row.try_get(1)?)))
             .collect()
     }
 

@@ -44,30 +44,44 @@ fn parse(row: &Row, records: Vec<&str>) -> Result<KeyLookup, ParkingError> {
 }
 
 impl PostgresParking {
-    pub(super) async fn look_up(&self, key: &str, effect: &str) -> Result<KeyLookup, ParkingError> {
+    pub(super) async fn look_up(
+        &self,
+        key: &str,
+        idempotency_key: &str,
+    ) -> Result<KeyLookup, ParkingError> {
         if !self.has_backlog.load(Relaxed) {
-            let row = self.read_one(LOOKUP_WITHOUT_TABLES, key, effect).await?;
+            let row = self
+                .read_one(LOOKUP_WITHOUT_TABLES, key, idempotency_key)
+                .await?;
             if !row.try_get::<_, bool>(2)? {
                 return parse(&row, Vec::new());
             }
             self.has_backlog.store(true, Relaxed);
         }
-        let input = (key.to_owned(), effect.to_owned());
+        let input = (key.to_owned(), idempotency_key.to_owned());
         let row = match self.lookups.call(input, |all| self.read_all(all)).await {
             Some(row) => row?,
-            None => self.read_one(LOOKUP, key, effect).await?,
+            None => self.read_one(LOOKUP, key, idempotency_key).await?,
         };
         parse(&row, row.try_get(2)?)
     }
 
-    async fn read_one(&self, sql: &str, key: &str, effect: &str) -> Result<Row, ParkingError> {
-        let row = self.read(sql, &[&key, &effect]).await?.pop();
+    async fn read_one(
+        &self,
+        sql: &str,
+        key: &str,
+        idempotency_key: &str,
+    ) -> Result<Row, ParkingError> {
+        let row = self.read(sql, &[&key, &idempotency_key]).await?.pop();
         row.ok_or_else(|| ParkingError::damaged("the lookup of a key returned no row"))
     }
 
     async fn read_all(&self, inputs: Vec<(String, String)>) -> Vec<Result<Row, ParkingError>> {
-        let (keys, effects): (Vec<_>, Vec<_>) = inputs.into_iter().unzip();
-        match self.read(LOOKUP_ALL, &[&&keys[..], &&effects[..]]).await {
+        let (keys, idempotency_keys): (Vec<_>, Vec<_>) = inputs.into_iter().unzip();
+        match self
+            .read(LOOKUP_ALL, &[&&keys[..], &&idempotency_keys[..]])
+            .await
+        {
             Ok(rows) => rows.into_iter().map(Ok).collect(),
             // The server may have rejected the text of one event, which must not block the others.
             Err(ParkingError::Postgres(Failure::Permanent(_))) => Vec::new(),

@@ -22,7 +22,7 @@ everywhere! {
     a_parked_key_is_one_entry_for_all_of_its_destinations
     an_operator_changes_a_key_during_an_attempt
     an_earlier_entry_takes_the_place_of_a_failing_one
-    the_largest_entries_come_back_as_they_were
+    the_largest_entries_round_trip
     pauses_are_stored_with_their_length
     concurrent_writers_agree_with_a_model
     concurrent_lookups_get_their_own_results
@@ -112,7 +112,7 @@ async fn entries_keep_their_order_and_the_record_ends_with_the_last(parking: &im
 
     // Replayed events with the provider's sequence go behind those in the order of the queue.
     for n in [3_u8, 4] {
-        let position = hookgate_delivery::guard::place(n.into());
+        let position = hookgate_delivery::guard::sequence_position(n.into());
         add(
             &backlog,
             "app",
@@ -200,7 +200,7 @@ async fn one_task_at_a_time_has_the_lease(parking: &impl Parking) {
         elsewhere.is_leased_elsewhere(wall_ms()),
         backlog.store.is_shared()
     );
-    assert!(!elsewhere.is_leased_elsewhere(wall_ms() + 1_000 * TAKEN.as_secs()));
+    assert!(!elsewhere.is_leased_elsewhere(wall_ms() + 1_000 * LEASE_DURATION.as_secs()));
     elsewhere
         .release(&new.position, &Release::Parked(rejected("app")))
         .await
@@ -295,7 +295,7 @@ async fn a_parked_key_is_one_entry_for_all_of_its_destinations(parking: &impl Pa
         .await
         .unwrap();
     assert_eq!((dropped.events(), ids(parking, "a").await.len()), (4, 3));
-    asked(parking, CommandKind::Drop, None).await;
+    run_command(parking, CommandKind::Drop, None).await;
     assert_eq!(
         (amount(parking).await.keys, totals(&backlog).await),
         (0, vec!["three a 1".to_owned()])
@@ -309,7 +309,7 @@ async fn an_operator_changes_a_key_during_an_attempt(parking: &impl Parking) {
     for n in 1..60 {
         add(&backlog, "app", entry("a", n, NOW)).await;
     }
-    asked(parking, CommandKind::Retry, None).await;
+    run_command(parking, CommandKind::Retry, None).await;
     let mut key = open(&backlog, "a", "app").await;
     let first = key.first().await.unwrap().unwrap();
     assert_eq!(
@@ -319,7 +319,7 @@ async fn an_operator_changes_a_key_during_an_attempt(parking: &impl Parking) {
         LeaseResult::Granted
     );
 
-    asked(parking, CommandKind::Skip, None).await;
+    run_command(parking, CommandKind::Skip, None).await;
     assert!(
         open(&backlog, "a", "app")
             .await
@@ -334,7 +334,7 @@ async fn an_operator_changes_a_key_during_an_attempt(parking: &impl Parking) {
         (next, key.is_leased(), amount(parking).await.events),
         (None, false, 59)
     );
-    asked(parking, CommandKind::Drop, None).await;
+    run_command(parking, CommandKind::Drop, None).await;
     assert_eq!(backlog.store.entries(key.id(), "", 9).await.unwrap(), []);
     assert_eq!(amount(parking).await.keys, 0);
 }
@@ -365,7 +365,7 @@ async fn an_earlier_entry_takes_the_place_of_a_failing_one(parking: &impl Parkin
     }
 }
 
-async fn the_largest_entries_come_back_as_they_were(parking: &impl Parking) {
+async fn the_largest_entries_round_trip(parking: &impl Parking) {
     let backlog = worker(parking);
     let entries = (0..5).map(|n| {
         let mut new = entry(&format!("k{n}"), n, NOW);
@@ -430,7 +430,11 @@ async fn concurrent_writers_agree_with_a_model(parking: &impl Parking) {
     };
     let other = worker(parking);
     let drain = async |backlog: &Backlog| {
-        while expected.borrow().values().any(|left| !left.is_empty()) {
+        while expected
+            .borrow()
+            .values()
+            .any(|remaining| !remaining.is_empty())
+        {
             for (_, name) in backlog.store.due("app", 9).await.unwrap() {
                 let mut key = open(backlog, &name, "app").await;
                 let Some(first) = key.first().await.unwrap() else {
@@ -464,7 +468,7 @@ async fn a_database_has_no_backlog_until_its_migration_and_running_workers_keep_
         .unwrap();
     let role = &sql.name;
     hookgate_postgres::testing::create_first_schema(&sql).await;
-    sql.ask(&format!(
+    sql.query(&format!(
         "CREATE ROLE {role} LOGIN; GRANT USAGE ON SCHEMA hookgate TO {role};
          GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA hookgate TO {role}"
     ))
@@ -513,7 +517,7 @@ async fn concurrent_lookups_get_their_own_results(parking: &impl Parking) {
 async fn concurrent_lookups_in_a_database_share_one_statement() {
     let (sql, settings) = hookgate_postgres::testing::migrated().await;
     // This view returns the session and the start time of the statement that reads it.
-    sql.ask(
+    sql.query(
         "DROP TABLE hookgate.parking_progress;
          CREATE VIEW hookgate.parking_progress (effect, done) AS
          SELECT 'effect', ARRAY[pg_backend_pid()::text, statement_timestamp()::text]",

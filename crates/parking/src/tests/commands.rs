@@ -6,8 +6,8 @@ everywhere! {
     each_change_leaves_a_record_and_a_dry_run_none
     a_second_skip_spares_the_event_that_has_not_failed
     pages_hold_each_key_once_and_a_change_reaches_all_of_them
-    a_long_key_is_searched_and_dropped_to_its_end_with_every_id_on_record
-    replay_looks_at_every_event_and_retry_at_the_first
+    a_key_with_many_events_is_fully_searched_and_dropped_and_every_id_is_audited
+    replay_filters_on_every_event_and_retry_on_the_first
 }
 
 fn names(report: &Report) -> Vec<&str> {
@@ -24,13 +24,13 @@ async fn each_change_leaves_a_record_and_a_dry_run_none(parking: &impl Parking) 
         (CommandKind::Skip, Some((KeyState::Retry, 2)), &["a0"]),
         (CommandKind::Drop, None, &["a1", "a2"]),
     ];
-    for (n, (what, expected, removed)) in steps.into_iter().enumerate() {
+    for (n, (kind, expected, removed)) in steps.into_iter().enumerate() {
         let before = key(parking, "a").await;
         let now = NOON + n as u64;
         let mut command = Command {
             dry_run: true,
             rate: 5,
-            ..command(what, Some("a"))
+            ..command(kind, Some("a"))
         };
         let dry = command.run(parking, now).await.unwrap();
         assert_eq!((dry.changed, names(&dry)), (false, vec!["a"]));
@@ -40,12 +40,12 @@ async fn each_change_leaves_a_record_and_a_dry_run_none(parking: &impl Parking) 
         let after = key(parking, "a").await;
         assert_eq!(after.as_ref().map(|key| (key.state, key.events)), expected);
         assert!(
-            after.is_none_or(|key| (key.rate, key.shares_rate) == (5, what == CommandKind::Replay))
+            after.is_none_or(|key| (key.rate, key.shares_rate) == (5, kind == CommandKind::Replay))
         );
         let audit = parking.audit(9).await.unwrap();
         assert_eq!(
             (audit.len(), audit[0].at, audit[0].what, &*audit[0].who),
-            (n + 1, now, what, "ann")
+            (n + 1, now, kind, "ann")
         );
         assert_eq!(audit[0].removed, removed);
     }
@@ -54,7 +54,7 @@ async fn each_change_leaves_a_record_and_a_dry_run_none(parking: &impl Parking) 
 
 async fn a_second_skip_spares_the_event_that_has_not_failed(parking: &impl Parking) {
     fill(parking, "a", 3).await;
-    for (id, is_spared, left) in [
+    for (id, is_spared, remaining) in [
         (None, false, 2),
         (None, true, 2),
         (Some("a2"), true, 2),
@@ -67,7 +67,7 @@ async fn a_second_skip_spares_the_event_that_has_not_failed(parking: &impl Parki
         let report = skip.run(parking, NOON).await.unwrap();
         assert_eq!(
             (report.spared.len(), amount(parking).await.events),
-            (is_spared.into(), left)
+            (is_spared.into(), remaining)
         );
     }
     assert_eq!(ids(parking, "a").await, ["a2"]);
@@ -90,11 +90,14 @@ async fn pages_hold_each_key_once_and_a_change_reaches_all_of_them(parking: &imp
         assert_eq!(names(&report), all);
         assert_eq!(report.next, None);
     }
-    assert_eq!(names(&asked(parking, CommandKind::Drop, None).await), all);
+    assert_eq!(
+        names(&run_command(parking, CommandKind::Drop, None).await),
+        all
+    );
     assert_eq!(amount(parking).await, ParkedTotals::default());
 }
 
-async fn a_long_key_is_searched_and_dropped_to_its_end_with_every_id_on_record(
+async fn a_key_with_many_events_is_fully_searched_and_dropped_and_every_id_is_audited(
     parking: &impl Parking,
 ) {
     fill(parking, "a", 120).await;
@@ -110,7 +113,7 @@ async fn a_long_key_is_searched_and_dropped_to_its_end_with_every_id_on_record(
             vec![id; expected]
         );
     }
-    asked(parking, CommandKind::Drop, None).await;
+    run_command(parking, CommandKind::Drop, None).await;
     assert_eq!(key(parking, "a").await, None);
     let audit = parking.audit(9).await.unwrap();
     let removed: std::collections::BTreeSet<_> =
@@ -118,13 +121,13 @@ async fn a_long_key_is_searched_and_dropped_to_its_end_with_every_id_on_record(
     assert_eq!((audit.len(), removed.len()), (3, 120));
 }
 
-async fn replay_looks_at_every_event_and_retry_at_the_first(parking: &impl Parking) {
+async fn replay_filters_on_every_event_and_retry_on_the_first(parking: &impl Parking) {
     fill(parking, "a", 1).await;
     let refund = sample("a", "a1", 1).with("paid", "refunded").received(500);
     parking.follow(&refund, NOON).await.unwrap();
     let other = sample("b", "b0", 2).with("orders", "shop");
     parking.park(&failed(other), NOON + 1).await.unwrap();
-    for (which, of_retry, of_replay) in [
+    for (selection, expected_for_retry, expected_for_replay) in [
         (r#"{"source":"acme/shop"}"#, "b", "b"),
         (r#"{"source":"/acme/*"}"#, "ab", "ab"),
         (r#"{"kind":"*.refunded"}"#, "", "a"),
@@ -133,16 +136,16 @@ async fn replay_looks_at_every_event_and_retry_at_the_first(parking: &impl Parki
         (r#"{"since":500,"kind":"hmac.paid"}"#, "ab", ""),
         (r#"{"until":1700000000001}"#, "a", "ab"),
     ] {
-        for (what, expected) in [
-            (CommandKind::Retry, of_retry),
-            (CommandKind::Replay, of_replay),
+        for (kind, expected) in [
+            (CommandKind::Retry, expected_for_retry),
+            (CommandKind::Replay, expected_for_replay),
         ] {
             let command = Command {
-                which: serde_json::from_str(which).unwrap(),
-                ..command(what, None)
+                which: serde_json::from_str(selection).unwrap(),
+                ..command(kind, None)
             };
             let report = command.run(parking, NOON).await.unwrap();
-            assert_eq!(names(&report).concat(), expected, "{what:?} {which}");
+            assert_eq!(names(&report).concat(), expected, "{kind:?} {selection}");
         }
     }
 }

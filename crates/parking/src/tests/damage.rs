@@ -7,7 +7,7 @@ use super::*;
 async fn a_retry_keeps_the_stored_event(parking: &impl Parking) {
     let event = sample("a", "a1", 1);
     parking.park(&failed(event.clone()), NOON).await.unwrap();
-    asked(parking, CommandKind::Retry, Some("a")).await;
+    run_command(parking, CommandKind::Retry, Some("a")).await;
     let retried = failed(placeholder(None, "a", &event.sequence));
     parking.fail_again(&retried).await.unwrap();
     assert!(parking.take("a", NOON).await.unwrap().is_none());

@@ -17,7 +17,7 @@ fn only_its_owner_can_enter_a_new_directory() {
 }
 
 #[test]
-fn a_second_process_is_refused() {
+fn a_second_process_is_rejected() {
     let (directory, _parking) = file();
     let second = FileParking::open(directory.path()).err().unwrap();
     assert!(
@@ -58,11 +58,12 @@ async fn keys_and_audit_records_of_earlier_releases_are_read() {
 }
 
 #[tokio::test]
-async fn nothing_is_parked_in_a_file_that_has_lost_its_name() {
+async fn nothing_is_parked_in_a_file_that_is_no_longer_at_its_path() {
     let (directory, parking) = file();
     fill(&parking, "a", 1).await;
-    let [here, away] = ["parking.redb", "away"].map(|name| directory.path().join(name));
-    std::fs::rename(&here, &away).unwrap();
+    let [original_path, moved_path] =
+        ["parking.redb", "away"].map(|name| directory.path().join(name));
+    std::fs::rename(&original_path, &moved_path).unwrap();
     let next = sample("a", "a1", 1);
     let error = parking.follow(&next, NOON).await.unwrap_err().to_string();
     assert!(
@@ -75,7 +76,7 @@ async fn nothing_is_parked_in_a_file_that_has_lost_its_name() {
             .await
             .is_err()
     );
-    std::fs::rename(away, here).unwrap();
+    std::fs::rename(moved_path, original_path).unwrap();
     assert!(parking.follow(&next, NOON).await.unwrap());
 }
 

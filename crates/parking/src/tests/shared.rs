@@ -31,26 +31,26 @@ macro_rules! in_both {
 
 in_both! {
     a_lease_from_before_the_clock_was_set_back_is_taken_over
-    a_key_is_tried_again_by_one_worker_and_by_another_when_that_one_is_gone
-    an_event_that_comes_while_another_worker_unparks_its_key_is_stored_or_goes_on_alone
-    no_command_hands_a_key_that_is_at_work_to_a_second_worker
+    one_worker_retries_a_key_and_another_takes_over_when_its_lease_expires
+    an_event_that_arrives_during_unparking_is_either_stored_or_processed_normally
+    no_command_gives_a_leased_key_to_a_second_worker
 }
 
-async fn a_key_is_tried_again_by_one_worker_and_by_another_when_that_one_is_gone<P: Parking>(
+async fn one_worker_retries_a_key_and_another_takes_over_when_its_lease_expires<P: Parking>(
     one: P,
     other: P,
 ) {
     let first = failed(sample("a", "a1", 1));
     one.park(&first, NOON).await.unwrap();
-    asked(&one, CommandKind::Retry, None).await;
+    run_command(&one, CommandKind::Retry, None).await;
     assert!(one.take("a", NOON).await.unwrap().is_some());
-    let over = NOON + 1_000 * TAKEN.as_secs();
-    assert!(other.take("a", over - 1_000).await.unwrap().is_none());
-    assert!(other.take("a", over + 1_000).await.unwrap().is_some());
-    assert!(one.take("a", over + 2_000).await.unwrap().is_none());
+    let expired_at = NOON + 1_000 * LEASE_DURATION.as_secs();
+    assert!(other.take("a", expired_at - 1_000).await.unwrap().is_none());
+    assert!(other.take("a", expired_at + 1_000).await.unwrap().is_some());
+    assert!(one.take("a", expired_at + 2_000).await.unwrap().is_none());
 }
 
-async fn an_event_that_comes_while_another_worker_unparks_its_key_is_stored_or_goes_on_alone<
+async fn an_event_that_arrives_during_unparking_is_either_stored_or_processed_normally<
     P: Parking,
 >(
     one: P,
@@ -63,32 +63,32 @@ async fn an_event_that_comes_while_another_worker_unparks_its_key_is_stored_or_g
         let (unparked, followed) =
             tokio::join!(one.finish("a", &first.sequence), other.follow(&next, NOON));
         assert_ne!(unparked.unwrap(), followed.as_ref().copied().unwrap());
-        let left = amount(&one).await.events;
-        assert_eq!(left, u64::from(followed.unwrap()));
-        if left == 1 {
+        let remaining = amount(&one).await.events;
+        assert_eq!(remaining, u64::from(followed.unwrap()));
+        if remaining == 1 {
             assert!(one.finish("a", &next.sequence).await.unwrap());
         }
     }
 }
 
-async fn no_command_hands_a_key_that_is_at_work_to_a_second_worker<P: Parking>(one: P, other: P) {
+async fn no_command_gives_a_leased_key_to_a_second_worker<P: Parking>(one: P, other: P) {
     fill(&one, "a", 3).await;
-    asked(&one, CommandKind::Retry, None).await;
+    run_command(&one, CommandKind::Retry, None).await;
     assert!(one.take("a", NOON).await.unwrap().is_some());
-    for what in [
+    for kind in [
         CommandKind::Retry,
         CommandKind::Stop,
         CommandKind::Replay,
         CommandKind::Skip,
     ] {
-        asked(&other, what, None).await;
-        assert_eq!(other.take("a", NOON).await.unwrap(), None, "{what:?}");
+        run_command(&other, kind, None).await;
+        assert_eq!(other.take("a", NOON).await.unwrap(), None, "{kind:?}");
     }
 }
 
 async fn a_lease_from_before_the_clock_was_set_back_is_taken_over<P: Parking>(one: P, other: P) {
     fill(&one, "a", 3).await;
-    asked(&one, CommandKind::Retry, None).await;
+    run_command(&one, CommandKind::Retry, None).await;
     assert!(one.take("a", NOON + 3_600_000).await.unwrap().is_some());
     assert!(other.take("a", NOON + 10_000).await.unwrap().is_some());
     assert!(one.take("a", NOON).await.unwrap().is_none());

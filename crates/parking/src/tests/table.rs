@@ -24,16 +24,19 @@ impl Table {
     pub(super) async fn new() -> Self {
         let table = Self::none().await;
         let text = ScalarAttributeType::S;
-        let mut made = table.client.create_table().table_name(NAME);
+        let mut request = table.client.create_table().table_name(NAME);
         for (name, kind) in [("pk", KeyType::Hash), ("sk", KeyType::Range)] {
             let attribute = AttributeDefinition::builder().attribute_name(name);
             let attribute = attribute.attribute_type(text.clone()).build().unwrap();
             let key = KeySchemaElement::builder().attribute_name(name);
             let key = key.key_type(kind).build().unwrap();
-            made = made.attribute_definitions(attribute).key_schema(key);
+            request = request.attribute_definitions(attribute).key_schema(key);
         }
-        let made = made.billing_mode(BillingMode::PayPerRequest).send().await;
-        made.unwrap();
+        let request = request
+            .billing_mode(BillingMode::PayPerRequest)
+            .send()
+            .await;
+        request.unwrap();
         table
     }
 
@@ -63,12 +66,12 @@ impl Table {
 
     /// Returns a store for this table. Each returned store acts as a separate worker.
     pub(super) fn parking(&self) -> DynamoParking {
-        DynamoParking::with(self.client.clone(), NAME.to_owned())
+        DynamoParking::with_client(self.client.clone(), NAME.to_owned())
     }
 }
 
 #[tokio::test]
-async fn a_table_that_is_not_there_is_named() {
+async fn the_error_names_a_missing_table() {
     let table = Table::none().await;
     let error = table.parking().check().await.unwrap_err().to_string();
     assert!(
@@ -133,7 +136,7 @@ async fn throttling_is_reported_as_throttling() {
         .to_builder()
         .endpoint_url(endpoint);
     let config = config.retry_config(aws_config::retry::RetryConfig::disabled());
-    let parking = DynamoParking::with(Client::from_conf(config.build()), NAME.to_owned());
+    let parking = DynamoParking::with_client(Client::from_conf(config.build()), NAME.to_owned());
     let error = parking.check().await.unwrap_err().to_string();
     assert!(
         error.contains("DynamoDB is throttling requests")

@@ -50,10 +50,10 @@ pub enum CertificateError {
     #[error("the chain does not end in a pinned root: the last certificate's SHA-256 is {0}")]
     Root(String),
     /// A certificate lacks a required extension, so it was issued under the same root for a different purpose.
-    #[error("certificate {place} of the chain lacks the extension {extension}")]
+    #[error("certificate {position} of the chain lacks the extension {extension}")]
     Purpose {
         /// The certificate's position in the chain. The signing certificate is 1.
-        place: usize,
+        position: usize,
         /// The extension's object identifier.
         extension: String,
     },
@@ -73,7 +73,7 @@ impl Certificate {
             return Err(CertificateError::NotX509);
         }
         Ok(Self {
-            key: PublicKey::of_der(leaf.public_key().raw)?,
+            key: PublicKey::from_der(leaf.public_key().raw)?,
             names: names(&leaf),
             not_before: leaf.validity().not_before.timestamp(),
             not_after: leaf.validity().not_after.timestamp(),
@@ -95,17 +95,18 @@ impl Certificate {
         name: &str,
         now: u64,
     ) -> Result<(), CertificateError> {
-        let refused = |what: &dyn std::fmt::Display| CertificateError::Chain(what.to_string());
+        let chain_error =
+            |cause: &dyn std::fmt::Display| CertificateError::Chain(cause.to_string());
         let provider = hookgate_net::tls::provider();
         let verifier = WebPkiServerVerifier::builder_with_provider(Arc::clone(roots), provider);
-        let verifier = verifier.build().map_err(|error| refused(&error))?;
-        let name = ServerName::try_from(name).map_err(|error| refused(&error))?;
+        let verifier = verifier.build().map_err(|error| chain_error(&error))?;
+        let name = ServerName::try_from(name).map_err(|error| chain_error(&error))?;
         let [leaf, rest @ ..] = self.chain.as_slice() else {
             return Err(CertificateError::NotPem);
         };
         let now = UnixTime::since_unix_epoch(std::time::Duration::from_millis(now));
         let verified = verifier.verify_server_cert(leaf, rest, &name, &[], now);
-        verified.map(|_| ()).map_err(|error| refused(&error))
+        verified.map(|_| ()).map_err(|error| chain_error(&error))
     }
 }
 
@@ -127,42 +128,42 @@ pub fn key_of_chain(
     pins: &ChainRequirements,
     now: u64,
 ) -> Result<PublicKey, CertificateError> {
-    let refused = |what: webpki::Error| CertificateError::Chain(what.to_string());
+    let chain_error = |cause: webpki::Error| CertificateError::Chain(cause.to_string());
     let [first, between @ .., root] = chain else {
         return Err(CertificateError::NotX509);
     };
-    let digest = data_encoding::HEXLOWER.encode(&Hash::Sha256.of(root));
+    let digest = data_encoding::HEXLOWER.encode(&Hash::Sha256.digest_bytes(root));
     if !pins.roots.contains(&digest) {
         return Err(CertificateError::Root(digest));
     }
-    for (place, extension) in pins.extensions.iter().enumerate() {
+    for (index, extension) in pins.extensions.iter().enumerate() {
         let has = chain
-            .get(place)
-            .is_some_and(|of| has_extension(of, extension));
+            .get(index)
+            .is_some_and(|certificate| has_extension(certificate, extension));
         if !has {
             return Err(CertificateError::Purpose {
-                place: place + 1,
+                position: index + 1,
                 extension: extension.clone(),
             });
         }
     }
     let root = CertificateDer::from(root.as_slice());
-    let anchors = [anchor_from_trusted_cert(&root).map_err(refused)?];
+    let anchors = [anchor_from_trusted_cert(&root).map_err(chain_error)?];
     let between: Vec<_> = between
         .iter()
         .map(|one| CertificateDer::from(one.as_slice()))
         .collect();
     let leaf = CertificateDer::from(first.as_slice());
-    let leaf = EndEntityCert::try_from(&leaf).map_err(refused)?;
+    let leaf = EndEntityCert::try_from(&leaf).map_err(chain_error)?;
     let now = UnixTime::since_unix_epoch(std::time::Duration::from_millis(now));
     // webpki requires an extended key usage. These certificates are not meant for TLS, and no single usage is right for
     // all providers. The usage is only checked if the certificate lists any.
     let usage = KeyUsage::server_auth();
     let algorithms = webpki::ALL_VERIFICATION_ALGS;
     leaf.verify_for_usage(algorithms, &anchors, &between, now, usage, None, None)
-        .map_err(refused)?;
+        .map_err(chain_error)?;
     let (_, leaf) = parse_x509_certificate(first).map_err(|_| CertificateError::NotX509)?;
-    Ok(PublicKey::of_der(leaf.public_key().raw)?)
+    Ok(PublicKey::from_der(leaf.public_key().raw)?)
 }
 
 fn has_extension(certificate: &[u8], identifier: &str) -> bool {

@@ -33,12 +33,12 @@ impl Hash {
     }
 
     /// Returns the digest of these bytes.
-    pub fn of(self, bytes: &[u8]) -> Vec<u8> {
-        self.of_pieces([bytes])
+    pub fn digest_bytes(self, bytes: &[u8]) -> Vec<u8> {
+        self.digest_pieces([bytes])
     }
 
     /// Returns the digest of the concatenation of `pieces`.
-    pub fn of_pieces<'a>(self, pieces: impl IntoIterator<Item = &'a [u8]>) -> Vec<u8> {
+    pub fn digest_pieces<'a>(self, pieces: impl IntoIterator<Item = &'a [u8]>) -> Vec<u8> {
         let mut digest = self.begin();
         pieces.into_iter().for_each(|piece| digest.update(piece));
         digest.finish()

@@ -41,7 +41,7 @@ impl KeySet {
                 .purpose
                 .as_deref()
                 .is_none_or(|purpose| purpose == "sig");
-            let public = PublicKey::of_der(&key.der()?).ok()?;
+            let public = PublicKey::from_der(&key.der()?).ok()?;
             signs.then_some((key.kid, public))
         });
         Some(Self(keys.collect()))

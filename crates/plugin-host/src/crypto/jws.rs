@@ -149,25 +149,25 @@ impl<'a> Jws<'a> {
             _ => return None,
         };
         let message = [self.head, ".", &encoded].concat();
-        let place = keys.iter().position(|key| {
-            key.algorithm == algorithm.key() && self.fits(algorithm, key, message.as_bytes())
+        let index = keys.iter().position(|key| {
+            key.algorithm == algorithm.key() && self.verifies(algorithm, key, message.as_bytes())
         })?;
         let payload = match detached {
             Some(_) => Vec::new(),
             None => BASE64URL_NOPAD.decode(encoded.as_bytes()).ok()?,
         };
-        Some((place, payload))
+        Some((index, payload))
     }
 
-    fn fits(&self, algorithm: JwsAlgorithm, key: &PublicKey, message: &[u8]) -> bool {
+    fn verifies(&self, algorithm: JwsAlgorithm, key: &PublicKey, message: &[u8]) -> bool {
         let Some(algorithm) = algorithm.library() else {
             return self.fits_p521(key, message);
         };
         let key = decoding_key(key);
-        let fits = |key: &DecodingKey| {
+        let matches = |key: &DecodingKey| {
             jsonwebtoken::crypto::verify(self.signature, message, key, algorithm)
         };
-        key.is_some_and(|key| fits(&key).unwrap_or(false))
+        key.is_some_and(|key| matches(&key).unwrap_or(false))
     }
 
     fn fits_p521(&self, key: &PublicKey, message: &[u8]) -> bool {

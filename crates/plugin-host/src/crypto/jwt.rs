@@ -115,25 +115,25 @@ pub fn verify_jwt(
     let named = decode_header(token).map_err(|_| JwtError::Malformed)?.alg;
     let algorithm = algorithms.iter().find(|alg| alg.library() == named);
     let algorithm = *algorithm.ok_or(JwtError::Algorithm(named))?;
-    let (place, claims) = match keys {
+    let (index, claims) = match keys {
         JwtKeys::Secret(keys) if algorithm.is_symmetric() => {
             let keys = keys.iter().map(|key| DecodingKey::from_secret(&key.bytes));
-            first_fitting(named, keys.enumerate(), token)
+            first_matching(named, keys.enumerate(), token)
         }
         JwtKeys::Public(keys) => {
             let keys = keys.iter().enumerate();
-            let fitting = keys.filter(|(_, key)| algorithm.public() == Some(key.algorithm));
-            let keys = fitting.filter_map(|(place, key)| Some((place, decoding_key(key)?)));
-            first_fitting(named, keys, token)
+            let matched = keys.filter(|(_, key)| algorithm.public() == Some(key.algorithm));
+            let keys = matched.filter_map(|(index, key)| Some((index, decoding_key(key)?)));
+            first_matching(named, keys, token)
         }
         JwtKeys::Secret(_) => None,
     }
     .ok_or(JwtError::Signature)?;
     check_time(&claims, now)?;
-    Ok((place, claims.get().to_owned()))
+    Ok((index, claims.get().to_owned()))
 }
 
-fn first_fitting(
+fn first_matching(
     algorithm: Algorithm,
     mut keys: impl Iterator<Item = (usize, DecodingKey)>,
     token: &str,
@@ -143,9 +143,9 @@ fn first_fitting(
     validation.required_spec_claims.clear();
     validation.validate_exp = false;
     validation.validate_aud = false;
-    keys.find_map(|(place, key)| {
+    keys.find_map(|(index, key)| {
         let token = decode::<Box<RawValue>>(token, &key, &validation).ok()?;
-        Some((place, token.claims))
+        Some((index, token.claims))
     })
 }
 
@@ -212,13 +212,13 @@ mod tests {
     }
 
     #[test]
-    fn a_token_under_any_active_secret_tells_its_claims_as_they_are_written() {
+    fn a_token_signed_with_any_active_secret_returns_its_claims_verbatim() {
         let found = claims(&signed(&json!({"jti": "e1", "n": 1.50})));
         assert_eq!(found, Ok((1, r#"{"jti":"e1","n":1.5}"#.into())));
     }
 
     #[test]
-    fn a_token_is_good_from_its_beginning_to_its_end() {
+    fn a_token_is_accepted_only_in_its_validity_period() {
         let at = |claims_of: serde_json::Value| claims(&signed(&claims_of)).err();
         let now = NOW / 1000;
         assert_eq!(at(json!({"nbf": now, "exp": now + 1})), None);
@@ -236,7 +236,7 @@ mod tests {
     }
 
     #[test]
-    fn tampered_foreign_and_malformed_tokens_are_refused() {
+    fn tampered_foreign_and_malformed_tokens_are_rejected() {
         let good = signed(&json!({"jti": "e1"}));
         let [head, body, signature] = good.split('.').collect::<Vec<_>>()[..] else {
             panic!("{good}");
@@ -278,9 +278,9 @@ mod tests {
     }
 
     #[test]
-    fn a_token_with_a_critical_extension_is_refused_under_a_secret_and_under_a_public_key() {
+    fn a_token_with_a_critical_extension_is_rejected_under_a_secret_and_under_a_public_key() {
         let pair = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).unwrap();
-        let public = [PublicKey::of_der(&pair.subject_public_key_info()).unwrap()];
+        let public = [PublicKey::from_der(&pair.subject_public_key_info()).unwrap()];
         let secrets = [secret(SECRET)];
         let kinds = [
             (
@@ -295,29 +295,29 @@ mod tests {
             ),
         ];
         for (algorithm, key, keys) in kinds {
-            let token = |more: &str| {
+            let token = |extra: &str| {
                 let name = if algorithm.is_symmetric() {
                     "HS256"
                 } else {
                     "ES256"
                 };
                 let head =
-                    BASE64URL_NOPAD.encode(format!(r#"{{"alg":"{name}"{more}}}"#).as_bytes());
+                    BASE64URL_NOPAD.encode(format!(r#"{{"alg":"{name}"{extra}}}"#).as_bytes());
                 let signed = format!("{head}.{}", BASE64URL_NOPAD.encode(b"{}"));
                 let signature = sign(signed.as_bytes(), &key, algorithm.library()).unwrap();
                 format!("{signed}.{signature}")
             };
             let verify = |token: String| verify_jwt(&[algorithm], keys, token.as_bytes(), NOW);
             assert!(verify(token("")).is_ok(), "{algorithm:?}");
-            for more in [
+            for extra in [
                 r#","crit":["until"],"until":1"#,
                 r#","crit":[]"#,
                 r#","crit":["exp"]"#,
             ] {
                 assert_eq!(
-                    verify(token(more)),
+                    verify(token(extra)),
                     Err(JwtError::Malformed),
-                    "{algorithm:?} {more}"
+                    "{algorithm:?} {extra}"
                 );
             }
         }
@@ -335,9 +335,9 @@ mod tests {
             kinds.map(|(algorithm, kind)| (algorithm, KeyPair::generate_for(kind).unwrap()));
         let keys: Vec<_> = pairs
             .iter()
-            .map(|(_, pair)| PublicKey::of_der(&pair.subject_public_key_info()).unwrap())
+            .map(|(_, pair)| PublicKey::from_der(&pair.subject_public_key_info()).unwrap())
             .collect();
-        for (place, (algorithm, pair)) in pairs.iter().enumerate() {
+        for (index, (algorithm, pair)) in pairs.iter().enumerate() {
             let der = pair.serialize_der();
             let key = match algorithm {
                 JwtAlgorithm::Eddsa => EncodingKey::from_ed_der(&der),
@@ -350,7 +350,7 @@ mod tests {
             )
             .unwrap();
             let found = verify_jwt(&all, JwtKeys::Public(&keys), token.as_bytes(), NOW);
-            assert_eq!(found.map(|(place, _)| place), Ok(place), "{algorithm:?}");
+            assert_eq!(found.map(|(index, _)| index), Ok(index), "{algorithm:?}");
             let others: Vec<_> = all
                 .iter()
                 .copied()
@@ -367,7 +367,7 @@ mod tests {
         let der = pair.subject_public_key_info();
         let key = EncodingKey::from_secret(&der);
         let token = encode(&Header::new(Algorithm::HS256), &json!({"jti": "e"}), &key).unwrap();
-        let keys = [PublicKey::of_der(&der).unwrap()];
+        let keys = [PublicKey::from_der(&der).unwrap()];
         for algorithm in [JwtAlgorithm::Hs256, JwtAlgorithm::Es256] {
             let found = verify_jwt(&[algorithm], JwtKeys::Public(&keys), token.as_bytes(), NOW);
             assert_eq!(found.ok(), None, "{algorithm:?}");

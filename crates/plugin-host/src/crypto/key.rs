@@ -55,8 +55,8 @@ fn key_bytes(form: KeyForm, value: &[u8]) -> Result<Vec<u8>, KeyError> {
         KeyForm::Whpk => base64(value.strip_prefix(b"whpk_").unwrap_or(value)),
         KeyForm::Pem => pem(value),
         KeyForm::Jwk => jwk::read(value).ok_or(KeyError::NotJwk),
-        KeyForm::Sha1 => Ok(Hash::Sha1.of(value)),
-        KeyForm::Sha256 => Ok(Hash::Sha256.of(value)),
+        KeyForm::Sha1 => Ok(Hash::Sha1.digest_bytes(value)),
+        KeyForm::Sha256 => Ok(Hash::Sha256.digest_bytes(value)),
     }
 }
 
@@ -138,7 +138,7 @@ impl Key {
 
     /// Returns a key whose bytes are the hexadecimal, base64 or `whsec_` encoding of this key. Returns `None` for other
     /// formats.
-    pub fn written(&self, form: KeyForm) -> Option<Self> {
+    pub fn in_form(&self, form: KeyForm) -> Option<Self> {
         let text = Zeroizing::new(match form {
             KeyForm::Hex => HEXLOWER.encode(&self.bytes),
             KeyForm::Base64 => BASE64.encode(&self.bytes),
@@ -190,7 +190,7 @@ impl PublicKey {
         value: &[u8],
         wanted: Option<PublicAlgorithm>,
     ) -> Result<Self, KeyError> {
-        let key = Self::of_der(&key_bytes(form, value)?)?;
+        let key = Self::from_der(&key_bytes(form, value)?)?;
         let found = key.algorithm;
         if let Some(wanted) = wanted.filter(|wanted| *wanted != found) {
             return Err(PublicKeyError::Algorithm { found, wanted }.into());

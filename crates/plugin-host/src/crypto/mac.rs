@@ -93,7 +93,7 @@ pub(super) fn compute_mac(mac: Mac, key: &Key, message: &[MessagePart<'_>]) -> V
             pieces.for_each(|piece| context.update(piece));
             context.finalize().into_bytes().to_vec()
         }
-        Mac::Plain(hash) => hash.of_pieces(pieces),
+        Mac::Plain(hash) => hash.digest_pieces(pieces),
     }
 }
 

@@ -104,7 +104,7 @@ impl Scheme {
         }
     }
 
-    fn fits(self, key: &[u8], message: &[u8], signature: &[u8]) -> bool {
+    fn verifies(self, key: &[u8], message: &[u8], signature: &[u8]) -> bool {
         let algorithm: &dyn VerificationAlgorithm = match self {
             Self::EcdsaP256Sha1Der => return verify_p256_sha1(key, message, signature).is_ok(),
             Self::Ed25519 => &signature::ED25519,
@@ -127,7 +127,7 @@ fn verify_p256_sha1(
 ) -> Result<(), p256::ecdsa::Error> {
     let key = p256::ecdsa::VerifyingKey::from_sec1_bytes(key)?;
     let signature = p256::ecdsa::Signature::from_der(signature)?;
-    key.verify_prehash(&Hash::Sha1.of(message), &signature)
+    key.verify_prehash(&Hash::Sha1.digest_bytes(message), &signature)
 }
 
 /// One active public key of a source.
@@ -139,7 +139,7 @@ pub struct PublicKey {
 
 impl PublicKey {
     /// Parses a public key from raw bytes or DER.
-    pub fn of_der(bytes: &[u8]) -> Result<Self, PublicKeyError> {
+    pub fn from_der(bytes: &[u8]) -> Result<Self, PublicKeyError> {
         let (algorithm, bytes) = spki::read(bytes)?;
         let is_safe = match algorithm {
             PublicAlgorithm::Ed25519 => !is_of_small_order(bytes),
@@ -184,10 +184,10 @@ fn is_of_small_order(key: &[u8]) -> bool {
 /// point.
 fn is_on_curve(curve: &'static agreement::Algorithm, point: &[u8]) -> bool {
     let random = ring::rand::SystemRandom::new();
-    let own = agreement::EphemeralPrivateKey::generate(curve, &random)
+    let private_key = agreement::EphemeralPrivateKey::generate(curve, &random)
         .expect("the system's random number generator failed");
     let point = agreement::UnparsedPublicKey::new(curve, point);
-    agreement::agree_ephemeral(own, &point, |_| ()).is_ok()
+    agreement::agree_ephemeral(private_key, &point, |_| ()).is_ok()
 }
 
 /// Returns the index of the public key under which `signature` is valid, or `None` if no key matches.
@@ -198,6 +198,6 @@ pub fn verify_signature(
     signature: &[u8],
 ) -> Option<usize> {
     keys.iter().position(|key| {
-        key.algorithm == scheme.algorithm() && scheme.fits(&key.bytes, message, signature)
+        key.algorithm == scheme.algorithm() && scheme.verifies(&key.bytes, message, signature)
     })
 }

@@ -14,42 +14,42 @@ fn sign(key: &Key, message: &[u8]) -> Vec<u8> {
 }
 
 #[test]
-fn keys_are_refused_with_a_reason_that_never_shows_them() {
-    let refused = |form, value: &str| {
+fn keys_are_rejected_with_a_reason_that_never_shows_them() {
+    let rejection = |form, value: &str| {
         let error = Key::decode(form, value.as_bytes(), false).unwrap_err();
         let text = error.to_string();
         assert!(value.trim().is_empty() || !text.contains(value), "{text}");
         error
     };
-    assert_eq!(refused(KeyForm::Raw, ""), KeyError::Empty);
-    assert_eq!(refused(KeyForm::Raw, " \n"), KeyError::Blank);
+    assert_eq!(rejection(KeyForm::Raw, ""), KeyError::Empty);
+    assert_eq!(rejection(KeyForm::Raw, " \n"), KeyError::Blank);
     assert_eq!(
-        refused(KeyForm::Raw, "${STRIPE_WEBHOOK_SECRET}"),
+        rejection(KeyForm::Raw, "${STRIPE_WEBHOOK_SECRET}"),
         KeyError::Unexpanded
     );
     assert_eq!(
-        refused(KeyForm::Raw, "{{ .Values.secret_of_stripe }}"),
+        rejection(KeyForm::Raw, "{{ .Values.secret_of_stripe }}"),
         KeyError::Unexpanded
     );
     assert_eq!(
-        refused(KeyForm::Raw, "fifteen bytes.."),
+        rejection(KeyForm::Raw, "fifteen bytes.."),
         KeyError::TooShort { length: 15 }
     );
     assert_eq!(
-        refused(KeyForm::Hex, "0g".repeat(16).as_str()),
+        rejection(KeyForm::Hex, "0g".repeat(16).as_str()),
         KeyError::NotHex
     );
     assert_eq!(
-        refused(KeyForm::Hex, "0".repeat(33).as_str()),
+        rejection(KeyForm::Hex, "0".repeat(33).as_str()),
         KeyError::NotHex
     );
     assert_eq!(
-        refused(KeyForm::Base64, "not base64 at all!!!"),
+        rejection(KeyForm::Base64, "not base64 at all!!!"),
         KeyError::NotBase64
     );
-    assert_eq!(refused(KeyForm::Whsec, "whsec_"), KeyError::Empty);
+    assert_eq!(rejection(KeyForm::Whsec, "whsec_"), KeyError::Empty);
     assert_eq!(
-        refused(KeyForm::Sha256, "short"),
+        rejection(KeyForm::Sha256, "short"),
         KeyError::TooShort { length: 5 }
     );
 }
@@ -110,7 +110,7 @@ fn hmac_of_rfc_4231_case_2_verifies() {
 #[test]
 fn plain_digests_hash_the_secret_in_its_place() {
     let message = [MessagePart::Bytes(b"body"), MessagePart::ThisKey];
-    let signature = Hash::Sha1.of(b"bodysecond");
+    let signature = Hash::Sha1.digest_bytes(b"bodysecond");
     let keys = [key("first"), key("second")];
     assert_eq!(
         verify_mac(Mac::Plain(Hash::Sha1), &keys, &message, &signature),
@@ -183,7 +183,7 @@ fn public(value: &str) -> Result<PublicKey, KeyError> {
 }
 
 #[test]
-fn every_published_signature_fits_and_none_with_a_bit_changed() {
+fn published_signatures_verify_unless_a_bit_is_flipped() {
     let all = published();
     // Put an unrelated key before the matching key.
     let other = "1SiA4o9hyqTCpIqC5V9HUakiiaeACeqfZTInDBbOir4=";
@@ -193,60 +193,63 @@ fn every_published_signature_fits_and_none_with_a_bit_changed() {
         let source = &case.source;
         let mut message = bytes(&case.message);
         let mut signature = bytes(&case.signature);
-        let fits =
+        let matches =
             |message: &[u8], signature: &[u8]| verify_signature(scheme, &keys, message, signature);
-        assert_eq!(fits(&message, &signature), Some(1), "{source}");
+        assert_eq!(matches(&message, &signature), Some(1), "{source}");
         message.push(0);
-        assert_eq!(fits(&message, &signature), None, "{source}");
+        assert_eq!(matches(&message, &signature), None, "{source}");
         message.pop();
         *signature.last_mut().unwrap() ^= 1;
-        assert_eq!(fits(&message, &signature), None, "{source}");
+        assert_eq!(matches(&message, &signature), None, "{source}");
         signature.pop();
-        assert_eq!(fits(&message, &signature), None, "{source}");
-        assert_eq!(fits(&message, b""), None, "{source}");
+        assert_eq!(matches(&message, &signature), None, "{source}");
+        assert_eq!(matches(&message, b""), None, "{source}");
     }
     assert!(all.len() >= 12);
 }
 
 #[test]
-fn a_signature_never_fits_under_another_scheme() {
+fn a_signature_never_matches_under_another_scheme() {
     let all = published();
     for case in &all {
         let keys = [public(&case.key).unwrap()];
         let message = bytes(&case.message);
         let signature = bytes(&case.signature);
         for other in all.iter().filter(|other| other.scheme != case.scheme) {
-            let place = verify_signature(scheme(&other.scheme), &keys, &message, &signature);
-            assert_eq!(place, None, "{} as {}", case.scheme, other.scheme);
+            let index = verify_signature(scheme(&other.scheme), &keys, &message, &signature);
+            assert_eq!(index, None, "{} as {}", case.scheme, other.scheme);
         }
     }
 }
 
 #[test]
-fn a_public_key_is_refused_with_a_reason_that_never_shows_it() {
-    let refused = |form, value: &str, wanted| {
+fn a_public_key_is_rejected_with_a_reason_that_never_shows_it() {
+    let rejection = |form, value: &str, wanted| {
         let error = PublicKey::decode(form, value.as_bytes(), wanted).unwrap_err();
         assert!(!error.to_string().contains(value), "{error}");
         error
     };
-    let of_length = |length| KeyError::Public(PublicKeyError::NoKey { length });
+    let length_error = |length| KeyError::Public(PublicKeyError::NoKey { length });
     let unsafe_key = |algorithm| KeyError::Public(PublicKeyError::Unsafe { algorithm });
     let ed25519 = PublicAlgorithm::Ed25519;
     let p256 = PublicAlgorithm::EcdsaP256;
     let zeros = |bytes: usize| "00".repeat(bytes);
-    assert_eq!(refused(KeyForm::Hex, &zeros(31), None), of_length(31));
-    assert_eq!(refused(KeyForm::Hex, &zeros(64), None), of_length(64));
-    assert_eq!(refused(KeyForm::Hex, &zeros(32), None), unsafe_key(ed25519));
-    let point = format!("04{}", "11".repeat(64));
-    assert_eq!(refused(KeyForm::Hex, &point, None), unsafe_key(p256));
-    let compressed = format!("02{}", "11".repeat(32));
-    assert_eq!(refused(KeyForm::Hex, &compressed, None), of_length(33));
+    assert_eq!(rejection(KeyForm::Hex, &zeros(31), None), length_error(31));
+    assert_eq!(rejection(KeyForm::Hex, &zeros(64), None), length_error(64));
     assert_eq!(
-        refused(KeyForm::Whpk, "whsk_not a public key", None),
+        rejection(KeyForm::Hex, &zeros(32), None),
+        unsafe_key(ed25519)
+    );
+    let point = format!("04{}", "11".repeat(64));
+    assert_eq!(rejection(KeyForm::Hex, &point, None), unsafe_key(p256));
+    let compressed = format!("02{}", "11".repeat(32));
+    assert_eq!(rejection(KeyForm::Hex, &compressed, None), length_error(33));
+    assert_eq!(
+        rejection(KeyForm::Whpk, "whsk_not a public key", None),
         KeyError::NotBase64
     );
     assert_eq!(
-        refused(KeyForm::Base64, RSA_1024, None),
+        rejection(KeyForm::Base64, RSA_1024, None),
         KeyError::Public(PublicKeyError::RsaSize { bits: 1024 })
     );
     let found = PublicAlgorithm::Rsa;
@@ -254,7 +257,7 @@ fn a_public_key_is_refused_with_a_reason_that_never_shows_it() {
     let all = published();
     let rsa = all.iter().find(|case| case.scheme.starts_with("rsa"));
     assert_eq!(
-        refused(KeyForm::Base64, &rsa.unwrap().key, Some(wanted)),
+        rejection(KeyForm::Base64, &rsa.unwrap().key, Some(wanted)),
         KeyError::Public(PublicKeyError::Algorithm { found, wanted })
     );
 }
@@ -263,7 +266,7 @@ fn a_public_key_is_refused_with_a_reason_that_never_shows_it() {
 const RSA_1024: &str = "MIGfMA0GCSqGSIb3DQEBAQUAA4GNADCBiQKBgQDOUr4jm7R669OnY8FaytkZg0iwk9h297UI1AHfVlHNIhkg/7aO2BzZVpXm0GLzkEwDrhbEOmW/k4InsBLR6nnKMwszWcnz7//OrX5vzN8W5sXKWyDpKsxKky/bH6NFubwVAAKMQV/8nJlwDoAFL6RUcmau02v1j1XY3PI+1db0qwIDAQAB";
 
 #[test]
-fn points_that_anybody_can_sign_under_are_refused_in_every_spelling() {
+fn small_order_points_are_rejected_in_every_encoding() {
     // The y coordinates of the points of order 1, 2, 4 and 8. Also the non-canonical encodings of 0 and 1, with the
     // field prime added.
     let small = [
@@ -291,7 +294,7 @@ fn points_that_anybody_can_sign_under_are_refused_in_every_spelling() {
 }
 
 #[test]
-fn damaged_der_is_no_key() {
+fn malformed_der_is_rejected() {
     for case in published()
         .iter()
         .filter(|case| bytes(&case.key).len() > 65)
@@ -314,7 +317,7 @@ fn damaged_der_is_no_key() {
 }
 
 #[test]
-fn a_public_key_is_no_secret_and_a_secret_no_public_key() {
+fn public_keys_and_secrets_are_not_interchangeable() {
     let mut keys = Keyring::default();
     keys.add("secret", key("a secret of 20 bytes"));
     let of = "1SiA4o9hyqTCpIqC5V9HUakiiaeACeqfZTInDBbOir4=";

@@ -74,12 +74,12 @@ pub fn may_prove(name: &HeaderName) -> bool {
 
 /// Returns whether a header value contains one of the tokens, either verbatim or in base64.
 pub fn holds_token(value: &HeaderValue, tokens: &[CarriedSecret]) -> bool {
-    let holds = |token: &CarriedSecret| {
+    let has_token = |token: &CarriedSecret| {
         let value = value.as_bytes();
         let token = token.0.as_slice();
-        holds(value, token) || holds(value, BASE64.encode(token).as_bytes())
+        contains_bytes(value, token) || contains_bytes(value, BASE64.encode(token).as_bytes())
     };
-    tokens.iter().any(holds)
+    tokens.iter().any(has_token)
 }
 
 /// Returns the query without the parameters named in `hidden` and without parameters that contain one of the tokens.
@@ -87,7 +87,7 @@ pub fn query<'a>(query: &'a str, tokens: &[CarriedSecret], hidden: &[String]) ->
     let is_hidden = |pair: &str| {
         let (name, _) = url::pair(pair.as_bytes());
         hidden.iter().any(|hidden| hidden.as_bytes() == &*name)
-            || pair_holds(pair.as_bytes(), tokens)
+            || pair_contains_token(pair.as_bytes(), tokens)
     };
     let pairs = || query.split('&');
     if (tokens.is_empty() && hidden.is_empty()) || !pairs().any(is_hidden) {
@@ -105,24 +105,30 @@ pub fn body(body: &Bytes, tokens: &[CarriedSecret]) -> Bytes {
         return body.clone();
     };
     // Escaping never shortens text, so a value that is shorter than every token cannot contain one.
-    let has_room = |at: &Range<usize>| at.len() >= shortest;
+    let has_capacity = |at: &Range<usize>| at.len() >= shortest;
     // Mask escaped values first. Masking a verbatim match inside such a value could leave half of an escape sequence.
     let body = masked(body.clone(), |body| {
-        let holds = |at: &Range<usize>| text_holds(&body[at.clone()], tokens);
-        json_texts(body).filter(has_room).filter(holds).collect()
+        let has_token = |at: &Range<usize>| text_contains_token(&body[at.clone()], tokens);
+        json_texts(body)
+            .filter(has_capacity)
+            .filter(has_token)
+            .collect()
     });
     let body = masked(body, |body| {
-        let holds = |at: &Range<usize>| pair_holds(&body[at.clone()], tokens);
-        values(body).filter(has_room).filter(holds).collect()
+        let has_token = |at: &Range<usize>| pair_contains_token(&body[at.clone()], tokens);
+        values(body)
+            .filter(has_capacity)
+            .filter(has_token)
+            .collect()
     });
     masked(body, |body| {
         let tokens = tokens.iter().map(|token| token.0.as_slice());
         let tokens = tokens.filter(|token| !token.is_empty());
-        let places = tokens.flat_map(|token| {
+        let ranges = tokens.flat_map(|token| {
             let found = memmem::find_iter(body, token);
             found.map(|at| at..at + token.len())
         });
-        places.collect()
+        ranges.collect()
     })
 }
 
@@ -140,13 +146,13 @@ pub fn maskable(mut delivery: Arc<Delivery>, verified: &Verification) -> Arc<Del
     delivery
 }
 
-fn masked(body: Bytes, places: impl Fn(&[u8]) -> Vec<Range<usize>>) -> Bytes {
-    let places = places(&body);
-    if places.is_empty() {
+fn masked(body: Bytes, ranges: impl Fn(&[u8]) -> Vec<Range<usize>>) -> Bytes {
+    let ranges = ranges(&body);
+    if ranges.is_empty() {
         return body;
     }
     let mut masked = BytesMut::from(&body[..]);
-    for at in places {
+    for at in ranges {
         masked[at].fill(b'*');
     }
     masked.freeze()
@@ -173,11 +179,15 @@ fn json_texts(document: &[u8]) -> impl Iterator<Item = Range<usize>> {
     })
 }
 
-fn text_holds(escaped: &[u8], tokens: &[CarriedSecret]) -> bool {
+fn text_contains_token(escaped: &[u8], tokens: &[CarriedSecret]) -> bool {
     let quoted = [b"\"", escaped, b"\""].concat();
     let text: Option<String> = serde_json::from_slice(&quoted).ok();
-    let holds = |text: String| tokens.iter().any(|token| holds(text.as_bytes(), &token.0));
-    text.is_some_and(holds)
+    let has_token = |text: String| {
+        tokens
+            .iter()
+            .any(|token| contains_bytes(text.as_bytes(), &token.0))
+    };
+    text.is_some_and(has_token)
 }
 
 /// Returns the byte ranges of the URL-encoded values in `text`, which is a form or a document that contains URLs.
@@ -196,17 +206,17 @@ fn values(text: &[u8]) -> impl Iterator<Item = Range<usize>> {
 
 /// Returns whether a form or query value contains one of the tokens. A `+` is tried both as a space and literally,
 /// because some senders do not escape it.
-fn pair_holds(value: &[u8], tokens: &[CarriedSecret]) -> bool {
+fn pair_contains_token(value: &[u8], tokens: &[CarriedSecret]) -> bool {
     let spaced: Vec<u8> = value
         .iter()
         .map(|byte| if *byte == b'+' { b' ' } else { *byte })
         .collect();
     let decoded = [value, &spaced].map(|value| percent_decode(value).collect::<Vec<u8>>());
-    let is_in = |token: &CarriedSecret| decoded.iter().any(|value| holds(value, &token.0));
+    let is_in = |token: &CarriedSecret| decoded.iter().any(|value| contains_bytes(value, &token.0));
     tokens.iter().any(is_in)
 }
 
-fn holds(text: &[u8], part: &[u8]) -> bool {
+fn contains_bytes(text: &[u8], part: &[u8]) -> bool {
     !part.is_empty() && memmem::find(text, part).is_some()
 }
 
@@ -221,7 +231,7 @@ mod tests {
     }
 
     #[test]
-    fn tokens_and_signatures_leave_a_query_however_they_are_escaped() {
+    fn tokens_and_signatures_are_removed_from_a_query_in_any_escaping() {
         let left = |text: &str, token: &str| query(text, &tokens(token), &[]).into_owned();
         assert_eq!(left("a=1&secret=k%2Dey-of-16&b=2", "k-ey-of-16"), "a=1&b=2");
         assert_eq!(left("secret=a+b%20c", "a b c"), "");
@@ -291,7 +301,7 @@ mod tests {
     }
 
     #[test]
-    fn a_header_that_holds_a_token_is_known_by_its_value() {
+    fn a_header_with_a_token_is_detected_by_its_value() {
         let value = |text: &str| HeaderValue::from_str(text).unwrap();
         let tokens = tokens("user:pass");
         assert!(holds_token(&value("Bearer user:pass"), &tokens));

@@ -29,7 +29,7 @@ pub struct Url<'a> {
 
 impl<'a> Url<'a> {
     /// Splits `text` into URL parts. Accepts any string.
-    pub fn of(text: &'a str) -> Self {
+    pub fn parse(text: &'a str) -> Self {
         let text = text.split_once('#').map_or(text, |(sent, _)| sent);
         let (text, query) = match text.split_once('?') {
             Some((before, query)) => (before, Some(query)),
@@ -75,17 +75,17 @@ impl Delivery {
     /// Returns the URL that the provider called: `public_url`, extended by this delivery's additional path segments and
     /// query parameters.
     pub fn external_url(&self, public_url: &str) -> String {
-        let told = Url::of(public_url);
-        let path = [self.before_rest(told.path), &self.rest].concat();
-        let query = match (told.query, self.query()) {
-            (Some(told), Some(came)) => Some(called_query(told, came)),
-            (told, came) => came.or(told).map(Cow::from),
+        let configured = Url::parse(public_url);
+        let path = [self.before_rest(configured.path), &self.rest].concat();
+        let query = match (configured.query, self.query()) {
+            (Some(configured), Some(received)) => Some(called_query(configured, received)),
+            (configured, received) => received.or(configured).map(Cow::from),
         };
         let query = query.as_deref();
         Url {
             path: &path,
             query,
-            ..told
+            ..configured
         }
         .text()
     }
@@ -103,62 +103,67 @@ impl Delivery {
     pub fn shown_url(&self, public_url: &str) -> String {
         let Url {
             scheme, user, host, ..
-        } = Url::of(public_url);
-        let (authority, beyond) = public_url[scheme.len()..].split_at(user.len() + host.len());
+        } = Url::parse(public_url);
+        let (authority, remainder) = public_url[scheme.len()..].split_at(user.len() + host.len());
         // The password may contain an unescaped `/`, `?` or `#`.
-        if authority.contains(':') && beyond.contains('@') {
+        if authority.contains(':') && remainder.contains('@') {
             return format!("{scheme}…");
         }
-        Url::of(&self.external_url(public_url)).shown()
+        Url::parse(&self.external_url(public_url)).shown()
     }
 
-    /// Returns `told`, the path of the public URL, without any suffix that `self.rest` repeats.
-    fn before_rest<'a>(&self, told: &'a str) -> &'a str {
-        if let Some(before) = told.strip_suffix(&*self.rest) {
+    /// Returns `configured`, the path of the public URL, without any suffix that `self.rest` repeats.
+    fn before_rest<'a>(&self, configured: &'a str) -> &'a str {
+        if let Some(before) = configured.strip_suffix(&*self.rest) {
             return before;
         }
-        let path = Url::of(&self.target).path;
+        let path = Url::parse(&self.target).path;
         let route = path.strip_suffix(&*self.rest).unwrap_or(path);
-        let told = told.strip_suffix('/').unwrap_or(told);
-        let own = told.rfind(route).map(|at| told.split_at(at + route.len()));
-        let is_repeated = |more: &str| {
-            let beyond = self.rest.strip_prefix(more);
-            beyond.is_some_and(|beyond| beyond.starts_with('/'))
+        let configured = configured.strip_suffix('/').unwrap_or(configured);
+        let own = configured
+            .rfind(route)
+            .map(|at| configured.split_at(at + route.len()));
+        let is_repeated = |suffix: &str| {
+            let remainder = self.rest.strip_prefix(suffix);
+            remainder.is_some_and(|remainder| remainder.starts_with('/'))
         };
-        own.filter(|(_, more)| is_repeated(more))
-            .map_or(told, |(before, _)| before)
+        own.filter(|(_, suffix)| is_repeated(suffix))
+            .map_or(configured, |(before, _)| before)
     }
 }
 
-/// Reconstructs the query that the provider sent from the query of the public URL (`told`) and the received query
-/// (`came`).
-fn called_query<'a>(told: &'a str, came: &'a str) -> Cow<'a, str> {
-    let more = came.strip_prefix(told);
-    if more.is_some_and(|more| more.is_empty() || more.starts_with('&')) || told.is_empty() {
-        return came.into();
+/// Reconstructs the query that the provider sent from the query of the public URL (`configured`) and the received query
+/// (`received`).
+fn called_query<'a>(configured: &'a str, received: &'a str) -> Cow<'a, str> {
+    let suffix = received.strip_prefix(configured);
+    if suffix.is_some_and(|suffix| suffix.is_empty() || suffix.starts_with('&'))
+        || configured.is_empty()
+    {
+        return received.into();
     }
-    match others(told, came) {
+    match others(configured, received) {
         // A proxy removed the public URL's parameters, but the provider signed them.
-        None => format!("{told}&{came}").into(),
+        None => format!("{configured}&{received}").into(),
         // The public URL's parameters were reordered or escaped differently in transit.
-        Some(0) => told.into(),
+        Some(0) => configured.into(),
         // The provider inserted additional parameters among those of the public URL.
-        Some(_) => came.into(),
+        Some(_) => received.into(),
     }
 }
 
-/// Returns the public URL's query (`told`) if the received query (`came`) differs from it only in order or escaping,
-/// and `came` otherwise. All such variants pass verification, so they must count as the same content.
-pub fn in_told_order<'a>(told: Option<&'a str>, came: &'a str) -> &'a str {
-    told.filter(|told| others(told, came) == Some(0))
-        .unwrap_or(came)
+/// Returns the public URL's query (`configured`) if the received query (`received`) differs from it only in order or escaping,
+/// and `received` otherwise. All such variants pass verification, so they must count as the same content.
+pub fn in_configured_order<'a>(configured: Option<&'a str>, received: &'a str) -> &'a str {
+    configured
+        .filter(|configured| others(configured, received) == Some(0))
+        .unwrap_or(received)
 }
 
-/// Counts the parameters of `came` that are not in `told`. Returns `None` if a parameter of `told` is missing from
-/// `came`.
-fn others(told: &str, came: &str) -> Option<usize> {
-    let mut others: Vec<_> = came.split('&').map(|it| pair(it.as_bytes())).collect();
-    for parameter in told.split('&').map(|it| pair(it.as_bytes())) {
+/// Counts the parameters of `received` that are not in `configured`. Returns `None` if a parameter of `configured` is missing from
+/// `received`.
+fn others(configured: &str, received: &str) -> Option<usize> {
+    let mut others: Vec<_> = received.split('&').map(|it| pair(it.as_bytes())).collect();
+    for parameter in configured.split('&').map(|it| pair(it.as_bytes())) {
         let at = others.iter().position(|other| *other == parameter)?;
         others.swap_remove(at);
     }
@@ -200,13 +205,13 @@ mod tests {
         }
     }
 
-    fn called(told: &str, rest: &str, query: &str) -> String {
-        delivery(rest, query).external_url(told)
+    fn called_url(configured: &str, rest: &str, query: &str) -> String {
+        delivery(rest, query).external_url(configured)
     }
 
     #[test]
-    fn the_path_that_was_called_is_the_told_one_and_what_came_beyond_it() {
-        for (told, rest, expected) in [
+    fn the_called_path_is_the_configured_path_plus_the_received_suffix() {
+        for (configured, rest, expected) in [
             ("https://h/p", "", "https://h/p"),
             ("https://h/p", "/a//b", "https://h/p/a//b"),
             ("https://h/p/", "/", "https://h/p/"),
@@ -223,13 +228,17 @@ mod tests {
             ("https://u:p%40@h:8443/p", "", "https://u:p%40@h:8443/p"),
             ("https://h/p#rc=3&rp=all", "", "https://h/p"),
         ] {
-            assert_eq!(called(told, rest, ""), expected, "{told} {rest}");
+            assert_eq!(
+                called_url(configured, rest, ""),
+                expected,
+                "{configured} {rest}"
+            );
         }
     }
 
     #[test]
-    fn the_query_that_was_called_holds_the_told_one_once() {
-        for (told, came, expected) in [
+    fn the_called_query_contains_the_configured_query_once() {
+        for (configured, received, expected) in [
             ("", "?c=%2f", "?c=%2f"),
             ("#rc=3", "?step=2", "?step=2"),
             ("?", "?a=1", "?a=1"),
@@ -247,14 +256,18 @@ mod tests {
             ("?a=1", "?a%3D1", "?a=1&a%3D1"),
             ("?a=1&a=1", "?a=1", "?a=1&a=1&a=1"),
         ] {
-            let url = called(&format!("https://h/p{told}"), "", came);
-            assert_eq!(url, format!("https://h/p{expected}"), "{told} {came}");
+            let url = called_url(&format!("https://h/p{configured}"), "", received);
+            assert_eq!(
+                url,
+                format!("https://h/p{expected}"),
+                "{configured} {received}"
+            );
         }
     }
 
     #[test]
     fn a_password_that_is_not_escaped_is_not_shown() {
-        let shown = |told: &str| delivery("", "").shown_url(told);
+        let shown = |configured: &str| delivery("", "").shown_url(configured);
         for password in ["pa/ss", "pa?ss", "pa#ss", "12/ss", "p@a/ss"] {
             assert_eq!(shown(&format!("https://u:{password}@h/p")), "https://…");
         }
@@ -263,8 +276,8 @@ mod tests {
     }
 
     #[test]
-    fn a_url_is_shown_without_what_may_be_secret() {
-        let shown = |url: &str| Url::of(url).shown();
+    fn a_displayed_url_omits_possible_secrets() {
+        let shown = |url: &str| Url::parse(url).shown();
         assert_eq!(shown("https://h:1/p/"), "https://h:1/p/");
         assert_eq!(shown("https://u:p@w@h/a@b?k=v#f"), "https://…@h/a@b?…");
         assert_eq!(shown("u:p@h/p"), "…@h/p");

@@ -9,35 +9,35 @@ fn grammar(json: &str) -> Grammar {
 }
 
 /// Asserts that the grammar accepts each value in `good`, and rejects each value in `bad` with the given message.
-fn takes(json: &str, good: &[&str], bad: &[(&str, &str)]) {
+fn assert_grammar(json: &str, good: &[&str], bad: &[(&str, &str)]) {
     let grammar = grammar(json);
     for value in good.iter().chain(&[""]) {
         assert_eq!(grammar.check(value), Ok(()), "{json}: {value:?}");
     }
-    for (value, says) in bad {
+    for (value, expected) in bad {
         let Err(wrong) = grammar.check(value) else {
             panic!("{json} takes {value:?}");
         };
-        let near = wrong.near.iter().map(|(_, _, known)| known.join(" "));
-        let told = format!("{wrong} {}", near.collect::<String>());
-        assert!(told.contains(says), "{json}: {value:?}: {told}");
+        let near = wrong.suggestion.iter().map(|(_, _, known)| known.join(" "));
+        let message = format!("{wrong} {}", near.collect::<String>());
+        assert!(message.contains(expected), "{json}: {value:?}: {message}");
     }
 }
 
 #[test]
-fn plain_values_are_held_to_their_form() {
-    takes("\"text\"", &["anything", " "], &[]);
-    takes(
+fn plain_values_are_validated_against_their_grammar() {
+    assert_grammar("\"text\"", &["anything", " "], &[]);
+    assert_grammar(
         r#"{"length":[2,3]}"#,
         &["ab", "abc"],
         &[("a", "2 to 3"), ("abcd", "2 to 3")],
     );
-    takes(
+    assert_grammar(
         "\"boolean\"",
         &["true", "false"],
         &[("yes", "neither"), ("True", "neither")],
     );
-    takes(
+    assert_grammar(
         r#"{"enum":["s","ms"]}"#,
         &["s", "ms"],
         &[("sec", "s ms"), ("S", "s ms")],
@@ -48,24 +48,24 @@ fn plain_values_are_held_to_their_form() {
         ("-1", "whole"),
         ("11", "0 to 10"),
     ];
-    takes(r#"{"integer":[0,10]}"#, &["0", "10"], &number);
+    assert_grammar(r#"{"integer":[0,10]}"#, &["0", "10"], &number);
     let name = [
         ("X Y", "not a header name"),
         ("X:", "not a header name"),
         ("Ünsigned", "not a header name"),
     ];
-    takes("\"header-name\"", &["X-Signature", "x_y"], &name);
-    takes(
+    assert_grammar("\"header-name\"", &["X-Signature", "x_y"], &name);
+    assert_grammar(
         "\"character\"",
         &[",", ";"],
         &[(",,", "one ASCII"), ("é", "one ASCII")],
     );
-    takes(
+    assert_grammar(
         "\"pointer\"",
         &["/", "/a/~0~1"],
         &[("a", "begins with /"), ("/~a", "~0")],
     );
-    takes(
+    assert_grammar(
         "\"pointer-value\"",
         &["/a=", "/a=b=c"],
         &[("/a", "POINTER=VALUE"), ("a=b", "begins")],
@@ -75,11 +75,11 @@ fn plain_values_are_held_to_their_form() {
         ("keys.test", "https"),
         ("https://", "https"),
     ];
-    takes("\"https-url\"", &["https://keys.test/a?b"], &url);
+    assert_grammar("\"https-url\"", &["https://keys.test/a?b"], &url);
 }
 
 #[test]
-fn locators_are_held_to_their_kinds() {
+fn locators_must_be_of_an_allowed_kind() {
     let one = r#"{"locator":{"kinds":["header","json","element"],"words":["body"]}}"#;
     let good = ["header:X-Id", "json:/a", "element:1", "body"];
     let bad = [
@@ -93,9 +93,9 @@ fn locators_are_held_to_their_kinds() {
         ("header:X+json:/a", "a second locator"),
         ("bodi", "KIND:NAME"),
     ];
-    takes(one, &good, &bad[..6]);
-    takes(one, &[], &bad[6..7]);
-    takes(one, &[], &bad[8..]);
+    assert_grammar(one, &good, &bad[..6]);
+    assert_grammar(one, &[], &bad[6..7]);
+    assert_grammar(one, &[], &bad[8..]);
     let several = r#"{"locator":{"kinds":["json","json-each"],"several":true}}"#;
     // A name may contain a `+`.
     let good = [
@@ -110,7 +110,7 @@ fn locators_are_held_to_their_kinds() {
         ("json-each:/a/b", "/LIST/*/FIELD"),
         ("json-each:/a/*/", "/LIST/*/FIELD"),
     ];
-    takes(several, &good, &bad);
+    assert_grammar(several, &good, &bad);
     let condition = r#"{"condition":["json"]}"#;
     let good = [
         "json:/type=ping",
@@ -129,11 +129,11 @@ fn locators_are_held_to_their_kinds() {
         ("method=get", "in capitals"),
         ("json:/type=url verification json:b", "begins with /"),
     ];
-    takes(condition, &good, &bad);
+    assert_grammar(condition, &good, &bad);
 }
 
 #[test]
-fn a_bar_stands_between_places_or_within_a_name() {
+fn a_pipe_separates_locators_or_is_part_of_a_name() {
     let either = r#"{"locator":{"kinds":["header","json"],"either":true}}"#;
     let good = [
         "json:/a|header:X-B",
@@ -146,21 +146,21 @@ fn a_bar_stands_between_places_or_within_a_name() {
         ("json:/a|query:b", "header json"),
         ("|header:X", "KIND:NAME"),
     ];
-    takes(either, &good, &bad);
+    assert_grammar(either, &good, &bad);
     let both = r#"{"locator":{"kinds":["header","json"],"several":true,"either":true}}"#;
-    takes(
+    assert_grammar(
         both,
         &["json:/a+json:/b|header:X"],
         &[("json:/a+json:|header:X", "name after")],
     );
     let one = r#"{"locator":{"kinds":["header","json"]}}"#;
-    takes(one, &[], &[("header:X|json:/a", "a second locator")]);
-    let all: Vec<_> = places("json:/a+json:/b|header:X|element:1").collect();
+    assert_grammar(one, &[], &[("header:X|json:/a", "a second locator")]);
+    let all: Vec<_> = split_locators("json:/a+json:/b|header:X|element:1").collect();
     assert_eq!(all, ["json:/a", "json:/b", "header:X", "element:1"]);
 }
 
 #[test]
-fn a_slip_after_the_first_locator_is_no_part_of_its_name() {
+fn a_typo_after_the_first_locator_is_not_part_of_its_name() {
     let both = r#"{"locator":{"kinds":["header","json"],"several":true,"either":true}}"#;
     let good = ["json:/a+xmlns:b", "json:/a b", "json:/a|urn:b"];
     let bad = [
@@ -171,13 +171,13 @@ fn a_slip_after_the_first_locator_is_no_part_of_its_name() {
         ("json:/a |json:/b", "ends with a space"),
         ("json:/a ", "ends with a space"),
     ];
-    takes(both, &good, &bad);
-    assert!(grammar(both).has_sound_alternative("header:X Y|json:/a"));
-    assert!(!grammar(both).has_sound_alternative("json:/a|jsn:/b"));
+    assert_grammar(both, &good, &bad);
+    assert!(grammar(both).has_valid_alternative("header:X Y|json:/a"));
+    assert!(!grammar(both).has_valid_alternative("json:/a|jsn:/b"));
 }
 
 #[test]
-fn placeholders_are_known() {
+fn unknown_placeholders_are_rejected() {
     let template = r#"{"template":{"placeholders":["body","timestamp"],"locators":["header"]}}"#;
     let good = ["{timestamp}.{body}", "{{{body}}}", "{header:X-Id}", "plain"];
     let bad = [
@@ -187,21 +187,21 @@ fn placeholders_are_known() {
         ("{}", "unknown placeholder"),
         ("{headr:X}", "kind of locator"),
     ];
-    takes(template, &good, &bad);
-    let answer = r#"{"answer":["challenge","mac"]}"#;
+    assert_grammar(template, &good, &bad);
+    let response = r#"{"answer":["challenge","mac"]}"#;
     let good = [
         r#"{"a":"{challenge}","b":{}}"#,
         "{challenge}",
         "sha256={mac}",
     ];
-    takes(answer, &good, &[("{chalenge}", "challenge mac")]);
+    assert_grammar(response, &good, &[("{chalenge}", "challenge mac")]);
 }
 
 #[test]
 fn lists_hold_values_of_one_form() {
     let methods = r#"{"list":{"of":{"enum":["GET","HEAD"]}}}"#;
-    takes(methods, &["HEAD", "GET  HEAD"], &[("HEAD PUT", "GET HEAD")]);
-    takes(methods, &[], &[(r#"["GET"]"#, "write one string")]);
+    assert_grammar(methods, &["HEAD", "GET  HEAD"], &[("HEAD PUT", "GET HEAD")]);
+    assert_grammar(methods, &[], &[(r#"["GET"]"#, "write one string")]);
     assert_eq!(
         grammar(methods).to_string(),
         "space-separated list: GET | HEAD"
@@ -209,7 +209,7 @@ fn lists_hold_values_of_one_form() {
 }
 
 #[test]
-fn a_form_of_a_later_gateway_is_any_text() {
+fn a_grammar_from_a_newer_gateway_accepts_any_text() {
     for later in [
         "\"colour\"",
         r#"{"range":[1,2]}"#,

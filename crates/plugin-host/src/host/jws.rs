@@ -7,11 +7,12 @@ use wasmtime::component::LinkerInstance;
 
 use super::bindings::hookgate::provider::verification as wit_jws;
 use super::verify::{
-    NamedPublicKey, ResolvedSegment, SegmentInputs, covered, key_length, remember, signed_token,
-    whole,
+    NamedPublicKey, ResolvedSegment, SegmentInputs, concatenate, covered, key_length, remember,
+    signed_token,
 };
 use super::{
-    CallContext, CallState, HostResult, ITEM, SIGNATURE, VerifyRequest, charge, refused, wit,
+    CallContext, CallState, HostResult, ITEM, SIGNATURE, VerifyRequest, charge, rejection_fault,
+    wit,
 };
 use crate::crypto::certificate::{CertificateError, ChainRequirements};
 use crate::crypto::jws::{Jws, JwsAlgorithm};
@@ -51,19 +52,23 @@ fn verify(
     let message = detached.unwrap_or_default();
     let is_detached = !message.is_empty();
     if message.iter().any(|s| matches!(s, wit::Segment::Secret(_))) {
-        return Err(refused("a message for a public key must not contain a secret".into()).into());
+        return Err(
+            rejection_fault("a message for a public key must not contain a secret".into()).into(),
+        );
     }
     // Charge for parsing the token, re-encoding a detached payload, and hashing it for each key.
     charge(context, 4 * token.len() + SIGNATURE)?;
-    let call = SegmentInputs::of(context, &message);
+    let call = SegmentInputs::new(context, &message);
     let parts = call.parts(context, &message, None)?;
     let length: usize = parts.iter().map(ResolvedSegment::length).sum();
     charge(context, 4 * length)?;
     // Record the request before parsing the token, because a sample that is not yet signed has no valid token.
-    let asked = |name: &str| VerifyRequest::PublicKey(name.to_owned(), Vec::new());
+    let make_request = |name: &str| VerifyRequest::PublicKey(name.to_owned(), Vec::new());
     match &key {
-        wit_jws::JwsKey::Chain(_) => context.data_mut().note(|| asked("x5c")),
-        wit_jws::JwsKey::Known(wit::Key::Named(name)) => context.data_mut().note(|| asked(name)),
+        wit_jws::JwsKey::Chain(_) => context.data_mut().record_request(|| make_request("x5c")),
+        wit_jws::JwsKey::Known(wit::Key::Named(name)) => {
+            context.data_mut().record_request(|| make_request(name));
+        }
         wit_jws::JwsKey::Known(_) => {}
     }
     let Some(jws) = Jws::read(&token) else {
@@ -74,18 +79,18 @@ fn verify(
     }
     let setup = Arc::clone(&context.data().setup);
     let now = context.data().delivery.received_at;
-    let payload = is_detached.then(|| whole(&parts));
+    let payload = is_detached.then(|| concatenate(&parts));
     let payload = payload.as_deref();
-    let (name, fitting) = match key {
+    let (name, matched) = match key {
         wit_jws::JwsKey::Chain(chain) => {
-            let asked: usize = chain
+            let make_request: usize = chain
                 .roots
                 .iter()
                 .chain(&chain.extensions)
                 .map(String::len)
                 .sum();
             let count = jws.certificates();
-            charge(context, asked + count * (SIGNATURE + ITEM))?;
+            charge(context, make_request + count * (SIGNATURE + ITEM))?;
             let pins = ChainRequirements {
                 roots: chain.roots,
                 extensions: chain.extensions,
@@ -96,7 +101,7 @@ fn verify(
             match jws.certified_key(&pins, now) {
                 Ok(key) => ("x5c".to_owned(), jws.verify(&algorithms, &[key], payload)),
                 Err(error) => {
-                    tell(&setup, &error);
+                    log_certificate_error(&setup, &error);
                     return Ok(None);
                 }
             }
@@ -107,35 +112,36 @@ fn verify(
                 return Ok(None);
             };
             charge(context, public.keys().len() * SIGNATURE)?;
-            let fitting = jws.verify(&algorithms, public.keys(), payload);
-            (public.name(), fitting)
+            let matched = jws.verify(&algorithms, public.keys(), payload);
+            (public.name(), matched)
         }
     };
-    let (place, payload) = fitting.unzip();
-    let fits = remember(context, name, place);
+    let (index, payload) = matched.unzip();
+    let matches = remember(context, name, index);
     match &payload {
         Some(payload) if !is_detached => {
             let message = vec![wit::Segment::Literal(payload.clone())];
             signed_token(context, &token, message);
         }
-        _ => _ = covered(context, fits, message),
+        _ => _ = covered(context, matches, message),
     }
     Ok(payload)
 }
 
 fn named(algorithms: &[String]) -> Result<Vec<JwsAlgorithm>, PluginFault> {
     let one = |name: &String| {
-        JwsAlgorithm::named(name)
-            .ok_or_else(|| refused(format!("{name:?} is not a supported public-key algorithm")))
+        JwsAlgorithm::named(name).ok_or_else(|| {
+            rejection_fault(format!("{name:?} is not a supported public-key algorithm"))
+        })
     };
     algorithms.iter().map(one).collect()
 }
 
 /// Logs why a certificate chain was rejected, for example because the issuer changed its root.
-fn tell(setup: &SourceSetup, error: &CertificateError) {
+fn log_certificate_error(setup: &SourceSetup, error: &CertificateError) {
     if let Some(line) = setup.line() {
         let source = &setup.label;
-        let left_out = line.left_out;
-        tracing::info!(target: LOG_TARGET, source, %error, left_out, "a signature's certificate chain was refused");
+        let omitted = line.suppressed;
+        tracing::info!(target: LOG_TARGET, source, %error, left_out = omitted, "a signature's certificate chain was refused");
     }
 }

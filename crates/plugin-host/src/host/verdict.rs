@@ -1,6 +1,6 @@
 //! Validates a plugin's verdict and converts it from the WIT types.
 
-use super::{CallState, LOG_BYTES, refused, verify, wit};
+use super::{CallState, LOG_BYTES, rejection_fault, verify, wit};
 use crate::crypto::{self, Mac, MessagePart};
 use crate::delivery::{Event, RejectKind, Rejection, Response, Verdict};
 use crate::encoding::Encoding;
@@ -10,27 +10,27 @@ use crate::{PluginFault, SourceSetup};
 pub(crate) fn verdict(verdict: wit::Verdict, call: &CallState) -> Result<Verdict, PluginFault> {
     let setup = &*call.setup;
     match verdict {
-        wit::Verdict::Accept(_) if call.confirm.is_some() => Err(refused(
+        wit::Verdict::Accept(_) if call.confirm.is_some() => Err(rejection_fault(
             "the verdict accepts an event, but `confirm` was called for a handshake".into(),
         )),
         wit::Verdict::Accept(events) => match <[wit::Event; 1]>::try_from(events) {
             Ok([event]) => event_of(event, setup).map(Verdict::Accept),
-            Err(events) => Err(refused(format!(
+            Err(events) => Err(rejection_fault(format!(
                 "the verdict accepts {} events, but must accept exactly one",
                 events.len()
             ))),
         },
-        wit::Verdict::Respond(answer) => match forbidden(&answer, setup) {
+        wit::Verdict::Respond(reply) => match forbidden(&reply, setup) {
             Some(reason) => Ok(Verdict::Reject(Rejection::new(
                 RejectKind::Malformed,
                 reason,
             ))),
-            None => response(answer, setup).map(Verdict::Respond),
+            None => response(reply, setup).map(Verdict::Respond),
         },
         wit::Verdict::Reject(rejection) => Ok(Verdict::Reject(Rejection {
             kind: rejection.kind.into(),
             reason: match call.token_refused {
-                Some(why) => format!("{}: {why}", shorten(&rejection.reason)),
+                Some(cause) => format!("{}: {cause}", shorten(&rejection.reason)),
                 None => shorten(&rejection.reason),
             },
         })),
@@ -46,15 +46,15 @@ fn shorten(reason: &str) -> String {
 /// Converts an accepted event, and checks that its response has a 2xx status. The event will be queued, and duplicates
 /// get the same response, so any other status would make the provider retry indefinitely.
 fn event_of(event: wit::Event, setup: &SourceSetup) -> Result<Event, PluginFault> {
-    let answer = event.response.as_ref();
-    if answer.is_some_and(|answer| macs(answer).next().is_some()) {
-        return Err(refused(
+    let reply = event.response.as_ref();
+    if reply.is_some_and(|reply| macs(reply).next().is_some()) {
+        return Err(rejection_fault(
             "the response to an event contains a MAC, which only a handshake response may".into(),
         ));
     }
     let status = event.response.as_ref().map(|response| response.status);
     if let Some(status) = status.filter(|status| !(200..=299).contains(status)) {
-        return Err(refused(format!(
+        return Err(rejection_fault(format!(
             "the response to an accepted event has the status {status}, which is not 2xx"
         )));
     }
@@ -67,7 +67,7 @@ fn event_of(event: wit::Event, setup: &SourceSetup) -> Result<Event, PluginFault
         sequence: event.sequence,
         response: event
             .response
-            .map(|answer| response(answer, setup))
+            .map(|reply| response(reply, setup))
             .transpose()?,
         extra: event.extra,
     })
@@ -100,14 +100,14 @@ fn forbidden(response: &wit::Response, setup: &SourceSetup) -> Option<String> {
         let message = literals
             .collect::<Option<Vec<_>>>()
             .map(|pieces| pieces.concat());
-        message.is_some_and(|message| challenge.fits(&message))
+        message.is_some_and(|message| challenge.matches(&message))
     };
     let all = macs.all(is_challenge);
     (!all).then(|| {
-        let (least, most) = challenge.length;
-        let of = &challenge.characters;
+        let (min, max) = challenge.length;
+        let characters = &challenge.characters;
         format!(
-            "the challenge was not signed: the provider's challenges are {least} to {most} characters from {of}"
+            "the challenge was not signed: the provider's challenges are {min} to {max} characters from {characters}"
         )
     })
 }
@@ -133,14 +133,14 @@ fn mac(request: &wit::MacRequest, setup: &SourceSetup) -> Result<Vec<u8>, Plugin
     let mac = Mac::from(request.algorithm);
     let url = before_secret_and_url(request).and(setup.public_url.as_ref());
     if matches!(mac, Mac::Plain(_)) && url.is_none() {
-        return Err(refused(
+        return Err(rejection_fault(
             "a challenge must be signed with an HMAC, or with a plain digest of the challenge, \
              the secret and `public_url`"
                 .into(),
         ));
     }
     let key = verify::keys(setup, name)?.first();
-    let key = key.ok_or_else(|| refused(format!("the secret {name:?} has no value")))?;
+    let key = key.ok_or_else(|| rejection_fault(format!("the secret {name:?} has no value")))?;
     let pieces = request.message.iter().filter_map(|segment| match segment {
         wit::Segment::Literal(literal) => Some(MessagePart::Bytes(literal)),
         wit::Segment::Secret(_) => Some(MessagePart::ThisKey),
@@ -156,7 +156,7 @@ fn mac(request: &wit::MacRequest, setup: &SourceSetup) -> Result<Vec<u8>, Plugin
 fn response(response: wit::Response, setup: &SourceSetup) -> Result<Response, PluginFault> {
     const MAX: usize = 4096;
     if !(200..=599).contains(&response.status) {
-        return Err(refused(format!(
+        return Err(rejection_fault(format!(
             "the response has the status {}, which is not in 200 to 599",
             response.status
         )));
@@ -177,7 +177,7 @@ fn response(response: wit::Response, setup: &SourceSetup) -> Result<Response, Pl
         .map(|(name, value)| name.len() + value.len())
         .sum();
     match body.len() + headers {
-        size if size > MAX => Err(refused(format!(
+        size if size > MAX => Err(rejection_fault(format!(
             "the response has {size} bytes; the limit is {MAX}"
         ))),
         _ => Ok(Response {
@@ -198,12 +198,12 @@ fn check_header(name: &str, value: &str) -> Result<(), PluginFault> {
     ]
     .iter()
     .any(|framing| name.eq_ignore_ascii_case(framing));
-    let fits =
+    let is_valid =
         http::HeaderName::try_from(name).is_ok() && http::HeaderValue::try_from(value).is_ok();
-    if fits && !is_framing {
+    if is_valid && !is_framing {
         return Ok(());
     }
-    Err(refused(format!(
+    Err(rejection_fault(format!(
         "the response header \"{}\" has an invalid or forbidden name or value",
         shorten(name)
     )))
@@ -278,7 +278,7 @@ mod tests {
             message,
             encoding: wit::Encoding::Hex,
         };
-        let answer = wit::Response {
+        let response = wit::Response {
             status: 200,
             headers: vec![],
             body: vec![wit::Part::Bytes(b"<".into()), wit::Part::Mac(request)],
@@ -286,7 +286,7 @@ mod tests {
         let delivery = Arc::new(super::super::no_delivery());
         let limits = crate::SandboxLimits::default();
         let call = CallState::new(delivery, Arc::new(setup), &limits);
-        super::verdict(wit::Verdict::Respond(answer), &call)
+        super::verdict(wit::Verdict::Respond(response), &call)
     }
 
     fn literal(text: &str) -> Vec<wit::Segment> {
@@ -296,17 +296,17 @@ mod tests {
     /// The challenge comes from Zoom's documentation, and the secret from the tests of a webhook validator.
     #[test]
     fn a_challenge_is_signed_where_the_source_allows_it() {
-        let answered = challenged(literal("qgg8vlvZRS6UYooatFL8Aw"), true);
-        let Ok(Verdict::Respond(answer)) = answered else {
-            panic!("{answered:?}");
+        let result = challenged(literal("qgg8vlvZRS6UYooatFL8Aw"), true);
+        let Ok(Verdict::Respond(response)) = result else {
+            panic!("{result:?}");
         };
         let mac = "<70c1f2e2e6ca2d39297490d1f9142c7d701415ea8e6151f6562a08fa657a40ff";
-        assert_eq!(answer.body, mac.as_bytes());
+        assert_eq!(response.body, mac.as_bytes());
     }
 
     #[test]
-    fn what_a_delivery_could_consist_of_is_never_signed() {
-        let reason = |answered: Result<Verdict, PluginFault>| match answered {
+    fn a_challenge_that_could_be_a_delivery_is_never_signed() {
+        let reason = |result: Result<Verdict, PluginFault>| match result {
             Ok(Verdict::Reject(rejection)) => rejection.reason,
             other => panic!("{other:?}"),
         };
@@ -314,7 +314,7 @@ mod tests {
         assert!(closed.contains("has no `sign_challenges`"), "{closed}");
         let long = "a".repeat(MAX_CHALLENGE + 1);
         let with_body = [literal("abc"), vec![wit::Segment::Body]].concat();
-        let refused = [
+        let rejected = [
             r#"{"id":1}"#,
             "v0:1:a",
             "1.a",
@@ -324,15 +324,15 @@ mod tests {
             "",
             &long,
         ];
-        let refused = refused.iter().map(|text| literal(text)).chain([with_body]);
-        for message in refused {
+        let rejected = rejected.iter().map(|text| literal(text)).chain([with_body]);
+        for message in rejected {
             let reason = reason(challenged(message, true));
             assert!(reason.contains("the challenge was not signed"), "{reason}");
         }
     }
 
     #[test]
-    fn a_plain_digest_is_of_challenge_secret_and_url_and_of_nothing_else() {
+    fn a_plain_digest_covers_only_challenge_secret_and_url() {
         let is_answered = |words: &str, signs| {
             let segment = |word: &str| match word {
                 "secret" | "other" => wit::Segment::Secret(word.into()),
@@ -341,8 +341,8 @@ mod tests {
                 text => wit::Segment::Literal(text.into()),
             };
             let message = words.split(' ').map(segment).collect();
-            let answered = challenged_by(wit::MacAlgorithm::Sha256, message, signs);
-            matches!(answered, Ok(Verdict::Respond(_)))
+            let result = challenged_by(wit::MacAlgorithm::Sha256, message, signs);
+            matches!(result, Ok(Verdict::Respond(_)))
         };
         assert!(is_answered("c secret url", true) && !is_answered("c secret url", false));
         let others = "c,c secret,secret c,secret url,c other url,c secret url c,{} secret url,body secret url";

@@ -12,7 +12,7 @@ use wasmtime::component::LinkerInstance;
 
 use super::{
     CallContext, CallState, HostResult, SET_UP, SIGNATURE, SignedSegment, VerifyRequest, charge,
-    refused, wit,
+    rejection_fault, wit,
 };
 use crate::crypto::jws::Jws;
 use crate::crypto::jwt::{JwtAlgorithm, JwtKeys};
@@ -50,8 +50,8 @@ pub(super) fn add_to(to: &mut LinkerInstance<'_, CallState>) -> wasmtime::Result
         "verify-mac",
         |mut cx: CallContext<'_>, request: MacRequest| -> HostResult<_> {
             let (algorithm, secret, message, signature) = request;
-            let fits = verify_mac(&mut cx, algorithm.into(), secret, &message, &signature)?;
-            Ok((covered(&mut cx, fits, message),))
+            let matches = verify_mac(&mut cx, algorithm.into(), secret, &message, &signature)?;
+            Ok((covered(&mut cx, matches, message),))
         },
     )?;
     to.func_wrap(
@@ -65,8 +65,8 @@ pub(super) fn add_to(to: &mut LinkerInstance<'_, CallState>) -> wasmtime::Result
         "verify-signature",
         |mut cx: CallContext<'_>, request: SignatureRequest| -> HostResult<_> {
             let (scheme, key, message, signature) = request;
-            let fits = verify_signature(&mut cx, scheme.into(), key, &message, &signature)?;
-            Ok((covered(&mut cx, fits, message),))
+            let matches = verify_signature(&mut cx, scheme.into(), key, &message, &signature)?;
+            Ok((covered(&mut cx, matches, message),))
         },
     )?;
     to.func_wrap(
@@ -103,7 +103,7 @@ fn add_by_name(to: &mut LinkerInstance<'_, CallState>) -> wasmtime::Result<()> {
     type Request<K> = (String, K, Vec<wit::Segment>, wit::Signature);
     fn unknown(name: &str) -> wasmtime::Error {
         let name = &name[..name.floor_char_boundary(64)];
-        refused(format!("this gateway has no algorithm named {name:?}")).into()
+        rejection_fault(format!("this gateway has no algorithm named {name:?}")).into()
     }
     to.func_wrap(
         "verify-mac-by-name",
@@ -113,8 +113,8 @@ fn add_by_name(to: &mut LinkerInstance<'_, CallState>) -> wasmtime::Result<()> {
                 "hmac-md5" => Mac::HmacMd5,
                 other => return Err(unknown(other)),
             };
-            let fits = verify_mac(&mut cx, mac, secret, &message, &signature)?;
-            Ok((covered(&mut cx, fits, message),))
+            let matches = verify_mac(&mut cx, mac, secret, &message, &signature)?;
+            Ok((covered(&mut cx, matches, message),))
         },
     )?;
     to.func_wrap(
@@ -125,8 +125,8 @@ fn add_by_name(to: &mut LinkerInstance<'_, CallState>) -> wasmtime::Result<()> {
                 "ecdsa-p256-sha1-der" => Scheme::EcdsaP256Sha1Der,
                 other => return Err(unknown(other)),
             };
-            let fits = verify_signature(&mut cx, scheme, key, &message, &signature)?;
-            Ok((covered(&mut cx, fits, message),))
+            let matches = verify_signature(&mut cx, scheme, key, &message, &signature)?;
+            Ok((covered(&mut cx, matches, message),))
         },
     )
 }
@@ -139,34 +139,34 @@ fn verify_token(
     let setup = Arc::clone(&context.data().setup);
     let keys = keys(&setup, &secret)?;
     charge(context, secret.len() + keys.len() * (value.len() + SET_UP))?;
-    context.data_mut().note(|| VerifyRequest::Token {
+    context.data_mut().record_request(|| VerifyRequest::Token {
         secret: secret.clone(),
         fitting: keys.first().map(crypto::show_token),
     });
-    let place = crypto::verify_token(keys, &value);
-    let fits = remember(context, secret, place);
-    if fits {
+    let index = crypto::verify_token(keys, &value);
+    let matches = remember(context, secret, index);
+    if matches {
         context.data_mut().tokens.push(CarriedSecret(value.into()));
     }
-    Ok(fits)
+    Ok(matches)
 }
 
 fn is_body(segment: &wit::Segment) -> bool {
     matches!(segment, wit::Segment::Body | wit::Segment::BodyDigest(_))
 }
 
-/// Records `message` as verified if `fits` is true. Returns `fits`.
+/// Records `message` as verified if `matches` is true. Returns `matches`.
 pub(super) fn covered(
     context: &mut CallContext<'_>,
-    fits: bool,
+    matches: bool,
     message: Vec<wit::Segment>,
 ) -> bool {
-    if fits {
+    if matches {
         let call = context.data_mut();
         call.holds_body |= message.iter().any(is_body);
-        call.fitted.push(message);
+        call.verified_messages.push(message);
     }
-    fits
+    matches
 }
 
 /// Records the payload of a verified token. The body also counts as verified if it equals the token or its payload.
@@ -179,38 +179,48 @@ pub(super) fn signed_token(
     let body = call.signed_body().trim_ascii();
     let is_body = |segment: &wit::Segment| matches!(segment, wit::Segment::Literal(text) if text.trim_ascii() == body);
     call.holds_body |= body == token.trim_ascii() || message.iter().any(is_body);
-    call.fitted.push(message);
+    call.verified_messages.push(message);
 }
 
 /// Adds `message` to the content that is used for deduplication. Fails unless every segment has been verified.
 fn content(context: &mut CallContext<'_>, message: &[wit::Segment]) -> wasmtime::Result<()> {
-    let call = SegmentInputs::of(context, message);
+    let call = SegmentInputs::new(context, message);
     let parts = call.parts(context, message, None)?;
     let named: usize = parts.iter().map(ResolvedSegment::length).sum();
     let literal = |segment: &wit::Segment| match segment {
         wit::Segment::Literal(bytes) => bytes.len(),
         _ => 0,
     };
-    let fitted: usize = context.data().fitted.iter().flatten().map(literal).sum();
+    let fitted: usize = context
+        .data()
+        .verified_messages
+        .iter()
+        .flatten()
+        .map(literal)
+        .sum();
     // Each literal is searched for in all verified literals.
     charge(context, named + message.len().saturating_mul(fitted))?;
     let state = context.data_mut();
     let is_verified = |segment: &wit::Segment| {
-        let mut fitted = state.fitted.iter().flatten();
+        let mut fitted = state.verified_messages.iter().flatten();
         match segment {
-            wit::Segment::Literal(part) => fitted.any(|of| match of {
-                wit::Segment::Literal(of) => memchr::memmem::find(of, part).is_some(),
+            wit::Segment::Literal(part) => fitted.any(|verified_segment| match verified_segment {
+                wit::Segment::Literal(verified_segment) => {
+                    memchr::memmem::find(verified_segment, part).is_some()
+                }
                 _ => false,
             }),
             wit::Segment::Secret(_) => false,
             segment if is_body(segment) => fitted.any(is_body),
-            segment => {
-                fitted.any(|of| std::mem::discriminant(of) == std::mem::discriminant(segment))
-            }
+            segment => fitted.any(|verified_segment| {
+                std::mem::discriminant(verified_segment) == std::mem::discriminant(segment)
+            }),
         }
     };
     if !message.iter().all(is_verified) {
-        return Err(refused("`content` was given data that was not verified".into()).into());
+        return Err(
+            rejection_fault("`content` was given data that was not verified".into()).into(),
+        );
     }
     let digest = state.content.get_or_insert_with(Sha256::new);
     for part in &parts {
@@ -228,12 +238,12 @@ fn is_challenge(setup: &SourceSetup, mac: Mac, parts: &[ResolvedSegment<'_>]) ->
     let Some(challenge) = &setup.challenge else {
         return false;
     };
-    let fits = |parts: &[ResolvedSegment<'_>]| {
+    let matches = |parts: &[ResolvedSegment<'_>]| {
         let length: usize = parts.iter().map(ResolvedSegment::length).sum();
-        length <= MAX_CHALLENGE && challenge.fits(&whole(parts))
+        length <= MAX_CHALLENGE && challenge.matches(&concatenate(parts))
     };
     let could_be = match mac {
-        Mac::Hmac(_) | Mac::HmacMd5 => fits(parts),
+        Mac::Hmac(_) | Mac::HmacMd5 => matches(parts),
         // A length-extension attack turns a plain digest into the digest of a longer message, so a matching prefix is
         // enough.
         Mac::Plain(_) => {
@@ -241,7 +251,7 @@ fn is_challenge(setup: &SourceSetup, mac: Mac, parts: &[ResolvedSegment<'_>]) ->
                 .iter()
                 .position(|part| !matches!(part, ResolvedSegment::Bytes(_)));
             key.zip(setup.public_url.as_ref()).is_some_and(|(at, url)| {
-                fits(&parts[..at]) && whole(&parts[at..]).starts_with(url.as_bytes())
+                matches(&parts[..at]) && concatenate(&parts[at..]).starts_with(url.as_bytes())
             })
         }
     };
@@ -252,7 +262,7 @@ fn is_challenge(setup: &SourceSetup, mac: Mac, parts: &[ResolvedSegment<'_>]) ->
         tracing::info!(
             target: LOG_TARGET,
              source = setup.label,
-            left_out = line.left_out,
+            left_out = line.suppressed,
             "refused: the signed message could have been signed as a handshake challenge"
         );
     }
@@ -260,21 +270,21 @@ fn is_challenge(setup: &SourceSetup, mac: Mac, parts: &[ResolvedSegment<'_>]) ->
 }
 
 pub(super) fn keys<'a>(setup: &'a SourceSetup, secret: &str) -> Result<&'a [Key], PluginFault> {
-    let unknown = || refused(format!("the source has no secret named {secret:?}"));
+    let unknown = || rejection_fault(format!("the source has no secret named {secret:?}"));
     setup.keys.get(secret).ok_or_else(unknown)
 }
 
 pub(super) fn remember(
     context: &mut CallContext<'_>,
     secret: String,
-    place: Option<usize>,
+    index: Option<usize>,
 ) -> bool {
-    if let Some(place) = place {
+    if let Some(index) = index {
         let call = context.data_mut();
-        call.matched = Some((secret, place));
+        call.matched = Some((secret, index));
         call.verified = true;
     }
-    place.is_some()
+    index.is_some()
 }
 
 fn verify_mac(
@@ -286,10 +296,11 @@ fn verify_mac(
 ) -> wasmtime::Result<bool> {
     let names_secret = message.iter().any(|s| matches!(s, wit::Segment::Secret(_)));
     if names_secret != matches!(mac, Mac::Plain(_)) {
-        let what = "the message must contain a secret for a plain digest, but not for an HMAC";
-        return Err(refused(what.to_owned()).into());
+        let description =
+            "the message must contain a secret for a plain digest, but not for an HMAC";
+        return Err(rejection_fault(description.to_owned()).into());
     }
-    let call = SegmentInputs::of(context, message);
+    let call = SegmentInputs::new(context, message);
     let keys = keys(&call.setup, &secret)?;
     let parts = call.parts(context, message, Some(&secret))?;
     let length: usize = parts.iter().map(ResolvedSegment::length).sum();
@@ -297,10 +308,10 @@ fn verify_mac(
     charge(context, keys.len() * (length + SET_UP) + arguments)?;
     let pieces: Vec<_> = parts.iter().map(ResolvedSegment::piece).collect();
     let encoding = Encoding::from(signature.encoding);
-    context.data_mut().note(|| VerifyRequest::Mac {
+    context.data_mut().record_request(|| VerifyRequest::Mac {
         secret: secret.clone(),
         mac,
-        message: said(message, &parts),
+        message: signed_segments(message, &parts),
         text: signature.text.clone(),
         encoding,
         fitting: keys.first().map(|key| crypto::sign(mac, key, &pieces)),
@@ -308,12 +319,12 @@ fn verify_mac(
     let signature = encoding
         .decode(&signature.text)
         .filter(|_| !is_challenge(&call.setup, mac, &parts));
-    let place = signature.and_then(|signature| crypto::verify_mac(mac, keys, &pieces, &signature));
-    Ok(remember(context, secret, place))
+    let index = signature.and_then(|signature| crypto::verify_mac(mac, keys, &pieces, &signature));
+    Ok(remember(context, secret, index))
 }
 
 /// Converts a message and its resolved segments into the form that a dry run records.
-fn said(message: &[wit::Segment], parts: &[ResolvedSegment<'_>]) -> Vec<SignedSegment> {
+fn signed_segments(message: &[wit::Segment], parts: &[ResolvedSegment<'_>]) -> Vec<SignedSegment> {
     let pairs = message.iter().zip(parts);
     pairs
         .map(|(segment, part)| match (segment, part) {
@@ -325,7 +336,7 @@ fn said(message: &[wit::Segment], parts: &[ResolvedSegment<'_>]) -> Vec<SignedSe
 }
 
 fn public_keys<'a>(setup: &'a SourceSetup, name: &str) -> Result<&'a [PublicKey], PluginFault> {
-    let unknown = || refused(format!("the source has no public key named {name:?}"));
+    let unknown = || rejection_fault(format!("the source has no public key named {name:?}"));
     setup.keys.public(name).ok_or_else(unknown)
 }
 
@@ -345,18 +356,18 @@ impl<'a> NamedPublicKey<'a> {
         now: u64,
     ) -> Result<Option<Self>, PluginFault> {
         let remote = |look: &dyn Fn(&RemoteKeys) -> Result<KeyRef, KeyLookupError>| {
-            let none = KeyLookupError::Refused("the source has no `key_hosts`".into());
+            let none = KeyLookupError::Rejected("the source has no `key_hosts`".into());
             match setup.remote.as_ref().map_or(Err(none), look) {
                 Ok(key) => Ok(Some(Self::Remote(key))),
                 Err(KeyLookupError::Needed(wanted)) => Err(PluginFault::KeyNeeded(wanted)),
                 Err(KeyLookupError::Unavailable(reason)) => {
                     Err(PluginFault::KeyUnavailable { reason })
                 }
-                Err(KeyLookupError::Refused(reason)) => {
+                Err(KeyLookupError::Rejected(reason)) => {
                     if let Some(line) = setup.line() {
                         let source = &setup.label;
-                        let left_out = line.left_out;
-                        tracing::info!(target: LOG_TARGET, source, reason, left_out, "key by URL refused");
+                        let omitted = line.suppressed;
+                        tracing::info!(target: LOG_TARGET, source, reason, left_out = omitted, "key by URL refused");
                     }
                     Ok(None)
                 }
@@ -376,7 +387,7 @@ impl<'a> NamedPublicKey<'a> {
                         .unwrap_or_default()
                 };
                 let id = if set.id.is_empty() { own() } else { set.id };
-                remote(&|remote| remote.of_set(&set.url, &id))
+                remote(&|remote| remote.key_from_set(&set.url, &id))
             }
         }
     }
@@ -405,9 +416,11 @@ fn verify_signature(
     signature: &wit::Signature,
 ) -> wasmtime::Result<bool> {
     if message.iter().any(|s| matches!(s, wit::Segment::Secret(_))) {
-        return Err(refused("a message for a public key must not contain a secret".into()).into());
+        return Err(
+            rejection_fault("a message for a public key must not contain a secret".into()).into(),
+        );
     }
-    let call = SegmentInputs::of(context, message);
+    let call = SegmentInputs::new(context, message);
     charge(context, key_length(&key))?;
     let Some(public) = NamedPublicKey::find(&call.setup, key, &[], call.delivery.received_at)?
     else {
@@ -422,13 +435,13 @@ fn verify_signature(
     if let NamedPublicKey::Named(_, name) = &public {
         context
             .data_mut()
-            .note(|| VerifyRequest::PublicKey(name.clone(), vec![scheme.algorithm()]));
+            .record_request(|| VerifyRequest::PublicKey(name.clone(), vec![scheme.algorithm()]));
     }
-    let message = whole(&parts);
+    let message = concatenate(&parts);
     let signature = Encoding::from(signature.encoding).decode(&signature.text);
-    let place = signature
+    let index = signature
         .and_then(|signature| crypto::verify_signature(scheme, keys, &message, &signature));
-    Ok(remember(context, public.name(), place))
+    Ok(remember(context, public.name(), index))
 }
 
 pub(super) fn key_length(key: &wit::Key) -> usize {
@@ -453,14 +466,16 @@ fn verify_jwt(
     let setup = Arc::clone(&context.data().setup);
     let now = context.data().delivery.received_at;
     charge(context, key_length(&key) + 2 * token.len() + SIGNATURE)?;
-    let (name, fitting) = match key {
+    let (name, matched) = match key {
         _ if symmetric > 0 && symmetric < algorithms.len() => {
-            let what = "`verify-jwt` was given both shared-secret and public-key algorithms";
-            return Err(refused(what.into()).into());
+            let message = "`verify-jwt` was given both shared-secret and public-key algorithms";
+            return Err(rejection_fault(message.into()).into());
         }
         wit::Key::Named(name) if symmetric > 0 => {
             let keys = keys(&setup, &name)?;
-            context.data_mut().note(|| VerifyRequest::Jwt(name.clone()));
+            context
+                .data_mut()
+                .record_request(|| VerifyRequest::Jwt(name.clone()));
             let keys = JwtKeys::Secret(keys);
             (name, crypto::jwt::verify_jwt(&algorithms, keys, token, now))
         }
@@ -472,20 +487,20 @@ fn verify_jwt(
                 let kinds = algorithms.iter().filter_map(|algorithm| algorithm.public());
                 context
                     .data_mut()
-                    .note(|| VerifyRequest::PublicKey(name.clone(), kinds.collect()));
+                    .record_request(|| VerifyRequest::PublicKey(name.clone(), kinds.collect()));
             }
             let keys = JwtKeys::Public(public.keys());
-            let fitting = crypto::jwt::verify_jwt(&algorithms, keys, token, now);
-            (public.name(), fitting)
+            let matched = crypto::jwt::verify_jwt(&algorithms, keys, token, now);
+            (public.name(), matched)
         }
     };
-    context.data_mut().token_refused = fitting.as_ref().err().copied();
-    let (place, claims) = fitting.ok().unzip();
-    remember(context, name, place);
+    context.data_mut().token_refused = matched.as_ref().err().copied();
+    let (index, claims) = matched.ok().unzip();
+    remember(context, name, index);
     Ok(claims)
 }
 
-pub(super) fn whole<'a>(parts: &'a [ResolvedSegment<'_>]) -> Cow<'a, [u8]> {
+pub(super) fn concatenate<'a>(parts: &'a [ResolvedSegment<'_>]) -> Cow<'a, [u8]> {
     let bytes = |part: &'a ResolvedSegment<'_>| match part {
         ResolvedSegment::Bytes(bytes) => &**bytes,
         ResolvedSegment::ThisKey | ResolvedSegment::Key(_) => &[],
@@ -516,11 +531,12 @@ fn public_pieces(
     mut take: impl FnMut(&[u8]),
 ) -> wasmtime::Result<()> {
     if message.iter().any(|s| matches!(s, wit::Segment::Secret(_))) {
-        return Err(
-            refused("the input of `digest` or `crc32` must not contain a secret".into()).into(),
-        );
+        return Err(rejection_fault(
+            "the input of `digest` or `crc32` must not contain a secret".into(),
+        )
+        .into());
     }
-    let call = SegmentInputs::of(context, message);
+    let call = SegmentInputs::new(context, message);
     let parts = call.parts(context, message, None)?;
     charge(context, parts.iter().map(ResolvedSegment::length).sum())?;
     for part in &parts {

@@ -124,8 +124,8 @@ impl<'d> JsonCursor<'d> {
     }
 
     pub(super) fn literal(&mut self, literal: &[u8]) -> Option<()> {
-        let is_it = self.bytes[self.at..].starts_with(literal);
-        is_it.then(|| self.at += literal.len())
+        let is_match = self.bytes[self.at..].starts_with(literal);
+        is_match.then(|| self.at += literal.len())
     }
 
     pub(super) fn number(&mut self) -> Option<()> {

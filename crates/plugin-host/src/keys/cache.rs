@@ -25,25 +25,25 @@ const LOG_TARGET: &str = "hookgate::keys";
 /// Maximum number of cache entries per source, including cached failures.
 pub(super) const MAX_KEPT: usize = 256;
 /// Maximum total size of one source's cache entries and their URLs, in bytes.
-pub(super) const MAX_KEPT_BYTES: usize = 1 << 20;
+pub(super) const MAX_CACHED_BYTES: usize = 1 << 20;
 /// Maximum number of concurrent fetches per source.
-pub(super) const AT_ONCE: usize = 4;
+pub(super) const MAX_CONCURRENT_FETCHES: usize = 4;
 /// Maximum number of queued fetches per source. Further fetches are dropped, so that a flood cannot build up a long
 /// queue.
-pub(super) const WAITING: usize = 32;
+pub(super) const MAX_WAITING: usize = 32;
 /// Cache lifetime of a document whose response has no `max-age`. The next two constants bound the lifetime if it has
 /// one.
-pub(super) const KEEP: Duration = Duration::from_hours(1);
-const KEEP_LEAST: Duration = Duration::from_mins(5);
-const KEEP_MOST: Duration = Duration::from_hours(24);
+pub(super) const DEFAULT_TTL: Duration = Duration::from_hours(1);
+const MIN_TTL: Duration = Duration::from_mins(5);
+const MAX_TTL: Duration = Duration::from_hours(24);
 /// How long a permanent fetch failure is cached.
-pub(super) const KEEP_REFUSED: Duration = Duration::from_mins(1);
+pub(super) const REJECTION_TTL: Duration = Duration::from_mins(1);
 /// How long a temporary fetch failure is cached.
-pub(super) const KEEP_FAILED: Duration = Duration::from_secs(5);
+pub(super) const FAILURE_TTL: Duration = Duration::from_secs(5);
 /// Maximum age at which a document is still used while refreshing it fails.
-pub(super) const KEEP_STALE: Duration = Duration::from_hours(24);
+pub(super) const MAX_STALE_AGE: Duration = Duration::from_hours(24);
 /// Minimum age of a key set before an unknown key id causes it to be fetched again.
-pub(super) const KEEP_SET: Duration = Duration::from_mins(1);
+pub(super) const KEY_SET_REFETCH_INTERVAL: Duration = Duration::from_mins(1);
 
 /// The cached result of a fetch. All times are on the monotonic clock.
 pub(super) struct CacheEntry {
@@ -52,9 +52,9 @@ pub(super) struct CacheEntry {
     bytes: usize,
     fetched: Duration,
     /// The time of the most recent fetch attempt.
-    pub(super) asked: Duration,
+    pub(super) requested_at: Duration,
     /// The error of the most recent fetch attempt, if it failed temporarily.
-    pub(super) trouble: Option<String>,
+    pub(super) failure: Option<String>,
     until: Duration,
 }
 
@@ -63,38 +63,40 @@ type FetchResult = (Result<KeyDocument, FetchError>, usize, Duration);
 
 #[derive(Default)]
 pub(super) struct CacheSlot {
-    held: ArcSwapOption<CacheEntry>,
+    entry: ArcSwapOption<CacheEntry>,
     /// Locked by the task that fetches the document, so that concurrent lookups cause only one fetch.
-    turn: Mutex<()>,
+    fetch_lock: Mutex<()>,
 }
 
 /// One source's cached documents and fetch limits.
 pub(super) struct SourceCache {
     pub(super) slots: DashMap<DocumentKey, Arc<CacheSlot>>,
     /// One permit for each fetch that is in flight or queued.
-    room: Semaphore,
-    at_once: Semaphore,
+    queue_permits: Semaphore,
+    fetch_permits: Semaphore,
 }
 
 impl Default for SourceCache {
     fn default() -> Self {
         Self {
             slots: DashMap::new(),
-            room: Semaphore::new(AT_ONCE + WAITING),
-            at_once: Semaphore::new(AT_ONCE),
+            queue_permits: Semaphore::new(MAX_CONCURRENT_FETCHES + MAX_WAITING),
+            fetch_permits: Semaphore::new(MAX_CONCURRENT_FETCHES),
         }
     }
 }
 
 impl SourceCache {
-    pub(super) fn held(&self, wanted: &DocumentKey) -> Option<Arc<CacheEntry>> {
-        self.slots.get(wanted)?.held.load_full()
+    pub(super) fn cached_entry(&self, wanted: &DocumentKey) -> Option<Arc<CacheEntry>> {
+        self.slots.get(wanted)?.entry.load_full()
     }
 
     /// Waits for permission to send a request. Returns `None` if too many requests are already queued.
-    pub(super) async fn place(&self) -> Option<(SemaphorePermit<'_>, SemaphorePermit<'_>)> {
-        let room = self.room.try_acquire().ok()?;
-        Some((room, self.at_once.acquire().await.ok()?))
+    pub(super) async fn acquire_permits(
+        &self,
+    ) -> Option<(SemaphorePermit<'_>, SemaphorePermit<'_>)> {
+        let queue_permit = self.queue_permits.try_acquire().ok()?;
+        Some((queue_permit, self.fetch_permits.acquire().await.ok()?))
     }
 
     /// Returns the cache slot for a document, creating it if necessary. Returns `None` if the cache is full.
@@ -103,7 +105,7 @@ impl SourceCache {
             return Some(Arc::clone(&slot));
         }
         if self.slots.len() >= MAX_KEPT {
-            self.tidy(now);
+            self.evict(now);
         }
         if self.slots.len() >= MAX_KEPT {
             return None;
@@ -111,29 +113,30 @@ impl SourceCache {
         Some(Arc::clone(&self.slots.entry(wanted.clone()).or_default()))
     }
 
-    /// Evicts cached failures, which any sender can cause, and documents older than `KEEP_STALE`. Keys that are in use
+    /// Evicts cached failures, which any sender can cause, and documents older than `MAX_STALE_AGE`. Keys that are in use
     /// stay, because they are refreshed before that age.
-    fn tidy(&self, now: Duration) {
+    fn evict(&self, now: Duration) {
         let is_of_use =
-            |held: &CacheEntry| held.document.is_ok() && now < held.fetched + KEEP_STALE;
-        let stays = |slot: &CacheSlot| slot.held.load().as_deref().is_none_or(is_of_use);
-        self.slots.retain(|_, slot| stays(slot));
+            |entry: &CacheEntry| entry.document.is_ok() && now < entry.fetched + MAX_STALE_AGE;
+        let should_retain = |slot: &CacheSlot| slot.entry.load().as_deref().is_none_or(is_of_use);
+        self.slots.retain(|_, slot| should_retain(slot));
     }
 
     /// Returns whether the document's entry can be replaced with one of `bytes` bytes without exceeding the size limit.
     /// Evicts entries if necessary.
-    fn has_room(&self, wanted: &DocumentKey, bytes: usize, now: Duration) -> bool {
-        let fits = || bytes + wanted.url.len() + self.bytes_but(wanted) <= MAX_KEPT_BYTES;
-        fits() || {
-            self.tidy(now);
-            fits()
+    fn has_capacity(&self, wanted: &DocumentKey, bytes: usize, now: Duration) -> bool {
+        let is_within_limit =
+            || bytes + wanted.url.len() + self.bytes_excluding(wanted) <= MAX_CACHED_BYTES;
+        is_within_limit() || {
+            self.evict(now);
+            is_within_limit()
         }
     }
 
-    pub(super) fn bytes_but(&self, wanted: &DocumentKey) -> usize {
+    pub(super) fn bytes_excluding(&self, wanted: &DocumentKey) -> usize {
         let others = self.slots.iter().filter(|slot| slot.key() != wanted);
         let bytes = others.map(|slot| {
-            slot.key().url.len() + slot.held.load().as_ref().map_or(0, |held| held.bytes)
+            slot.key().url.len() + slot.entry.load().as_ref().map_or(0, |entry| entry.bytes)
         });
         bytes.sum()
     }
@@ -178,15 +181,15 @@ impl KeyCache {
         Arc::clone(&self.lanes.entry(source.to_owned()).or_default())
     }
 
-    pub(super) fn look(
+    pub(super) fn lookup_cached(
         &self,
         lane: &SourceCache,
         wanted: &DocumentKey,
     ) -> Result<Arc<KeyDocument>, KeyLookupError> {
-        match lane.held(wanted) {
-            Some(held) if self.clock.monotonic() < held.until => match &held.document {
+        match lane.cached_entry(wanted) {
+            Some(entry) if self.clock.monotonic() < entry.until => match &entry.document {
                 Ok(document) => Ok(Arc::clone(document)),
-                Err(FetchError::Refused(reason)) => Err(KeyLookupError::Refused(reason.clone())),
+                Err(FetchError::Rejected(reason)) => Err(KeyLookupError::Rejected(reason.clone())),
                 Err(FetchError::Unavailable(reason)) => {
                     Err(KeyLookupError::Unavailable(reason.clone()))
                 }
@@ -200,46 +203,46 @@ impl KeyCache {
     pub(super) async fn fetch(&self, lane: &SourceCache, wanted: &DocumentKey) {
         let Some(slot) = lane.slot(wanted, self.clock.monotonic()) else {
             if let Some(line) = self.observer.permit() {
-                let left_out = line.left_out;
+                let omitted = line.suppressed;
                 tracing::warn!(
-                    target: LOG_TARGET, url = %wanted, kept = MAX_KEPT, left_out,
+                    target: LOG_TARGET, url = %wanted, kept = MAX_KEPT, left_out = omitted,
                     "the cache of fetched keys is full: a key was not fetched"
                 );
             }
             return;
         };
-        let seen = slot.held.load_full();
-        let _turn = slot.turn.lock().await;
-        let before = slot.held.load_full();
+        let seen = slot.entry.load_full();
+        let _guard = slot.fetch_lock.lock().await;
+        let before = slot.entry.load_full();
         // Another task fetched the document while this one waited for the lock.
         if before.as_ref().map(Arc::as_ptr) != seen.as_ref().map(Arc::as_ptr) {
             return;
         }
         // Any sender can request a new URL, so those fetches are queued. Refreshing a valid document bypasses the
         // queue.
-        let was_good = before.as_ref().is_some_and(|held| held.document.is_ok());
+        let was_good = before.as_ref().is_some_and(|entry| entry.document.is_ok());
         let read = if was_good {
             self.read(wanted).await
-        } else if let Some(_place) = lane.place().await {
+        } else if let Some(_permit) = lane.acquire_permits().await {
             self.read(wanted).await
         } else {
             if let Some(line) = self.observer.permit() {
                 tracing::warn!(
                     target: LOG_TARGET,
-                     url = %wanted, left_out = line.left_out,
+                     url = %wanted, left_out = line.suppressed,
                     "too many keys are being fetched for this source: not fetched"
                 );
             }
-            let is_empty = |slot: &CacheSlot| slot.held.load().is_none();
+            let is_empty = |slot: &CacheSlot| slot.entry.load().is_none();
             lane.slots.remove_if(wanted, |_, slot| is_empty(slot));
             return;
         };
         let now = self.clock.monotonic();
-        let (result, bytes, keep) = if lane.has_room(wanted, read.1, now) {
+        let (result, bytes, keep) = if lane.has_capacity(wanted, read.1, now) {
             read
         } else {
             let full = "this source's cache of fetched keys is full".into();
-            (Err(FetchError::Unavailable(full)), 0, KEEP_FAILED)
+            (Err(FetchError::Unavailable(full)), 0, FAILURE_TTL)
         };
         self.keep(&slot, wanted, before, (result, bytes, keep));
     }
@@ -256,22 +259,22 @@ impl KeyCache {
         let now = self.clock.monotonic();
         self.observer.key_fetched(match &result {
             Ok(_) => "ok",
-            Err(FetchError::Refused(_)) => "refused",
+            Err(FetchError::Rejected(_)) => "refused",
             Err(FetchError::Unavailable(_)) => "unavailable",
         });
         if let Err(error) = &result
             && let Some(line) = self.observer.permit()
         {
-            tracing::warn!(target: LOG_TARGET, url = %wanted, %error, left_out = line.left_out, "no key could be fetched");
+            tracing::warn!(target: LOG_TARGET, url = %wanted, %error, left_out = line.suppressed, "no key could be fetched");
         }
-        let trouble = match &result {
+        let failure = match &result {
             Err(FetchError::Unavailable(reason)) => Some(reason.clone()),
-            Ok(_) | Err(FetchError::Refused(_)) => None,
+            Ok(_) | Err(FetchError::Rejected(_)) => None,
         };
         let (document, bytes, fetched) = match (result, before) {
             // Keep using the previous document, so that verification continues while its host is unavailable.
             (Err(FetchError::Unavailable(reason)), Some(before)) => {
-                let is_young = now < before.fetched + KEEP_STALE;
+                let is_young = now < before.fetched + MAX_STALE_AGE;
                 match before.document.as_ref().ok().filter(|_| is_young) {
                     Some(document) => (Ok(Arc::clone(document)), before.bytes, before.fetched),
                     None => (Err(FetchError::Unavailable(reason)), bytes, now),
@@ -280,12 +283,12 @@ impl KeyCache {
             (result, _) => (result.map(Arc::new), bytes, now),
         };
         let until = now + keep;
-        slot.held.store(Some(Arc::new(CacheEntry {
+        slot.entry.store(Some(Arc::new(CacheEntry {
             document,
             bytes,
             fetched,
-            asked: now,
-            trouble,
+            requested_at: now,
+            failure,
             until,
         })));
     }
@@ -298,14 +301,14 @@ impl KeyCache {
         match self.fetch.get(&wanted.url).await {
             Ok(fetched) => match self.document(&wanted.kind, &fetched.body) {
                 Ok(document) => {
-                    let keep = fetched.max_age.unwrap_or(KEEP);
-                    let keep = keep.clamp(KEEP_LEAST, KEEP_MOST);
+                    let keep = fetched.max_age.unwrap_or(DEFAULT_TTL);
+                    let keep = keep.clamp(MIN_TTL, MAX_TTL);
                     (Ok(document), fetched.body.len(), keep)
                 }
-                Err(reason) => failed(FetchError::Refused(reason), KEEP_REFUSED),
+                Err(reason) => failed(FetchError::Rejected(reason), REJECTION_TTL),
             },
-            Err(error @ FetchError::Refused(_)) => failed(error, KEEP_REFUSED),
-            Err(error @ FetchError::Unavailable(_)) => failed(error, KEEP_FAILED),
+            Err(error @ FetchError::Rejected(_)) => failed(error, REJECTION_TTL),
+            Err(error @ FetchError::Unavailable(_)) => failed(error, FAILURE_TTL),
         }
     }
 
@@ -321,8 +324,8 @@ impl KeyCache {
                     .iter()
                     .filter_map(|n| HostPattern::new(n))
                     .collect();
-                let is_meant = |name: &&String| patterns.iter().any(|p| p.matches(name));
-                let name = certificate.names.iter().find(is_meant);
+                let matches_pattern = |name: &&String| patterns.iter().any(|p| p.matches(name));
+                let name = certificate.names.iter().find(matches_pattern);
                 let other = || format!("the certificate is for {}", certificate.names.join(", "));
                 let name = name.ok_or_else(other)?.to_owned();
                 if spec.chain {

@@ -23,7 +23,7 @@ pub struct FetchedDocument {
 pub enum FetchError {
     /// A permanent failure. Retrying will not help.
     #[error("{0}")]
-    Refused(String),
+    Rejected(String),
     /// A temporary failure. Retrying may help.
     #[error("{0}")]
     Unavailable(String),

@@ -55,9 +55,10 @@ impl HostPattern {
     }
 
     /// Returns whether a URL's host, path and query match this pattern.
-    pub(super) fn is_of(&self, place: &HostAndPath) -> bool {
+    pub(super) fn matches_location(&self, location: &HostAndPath) -> bool {
         let path = self.path.as_ref();
-        self.matches(&place.host) && path.is_none_or(|path| fits(path, &place.path))
+        self.matches(&location.host)
+            && path.is_none_or(|path| matches_pattern(path, &location.path))
     }
 
     /// Returns whether this pattern matches everything that `other` matches. Paths are compared only if both patterns
@@ -67,7 +68,7 @@ impl HostPattern {
         let hosts =
             self.labels.len() == other.labels.len() && pairs.all(|(a, b)| a == "*" || a == b);
         match (&self.path, &other.path) {
-            (Some(path), Some(other)) => hosts && fits(path, other),
+            (Some(path), Some(other)) => hosts && matches_pattern(path, other),
             _ => hosts,
         }
     }
@@ -75,7 +76,7 @@ impl HostPattern {
 
 /// Matches a path and query against a pattern. Each `*` first matches as little as possible, and only the most recent
 /// `*` is backtracked. The run time is linear in practice, and at worst the product of the two lengths.
-fn fits(pattern: &str, text: &str) -> bool {
+fn matches_pattern(pattern: &str, text: &str) -> bool {
     let pattern = pattern.as_bytes();
     let text = text.as_bytes();
     let query = pattern.iter().position(|b| *b == b'?');
@@ -113,7 +114,7 @@ pub(super) struct HostAndPath {
 }
 
 /// Extracts the host and path of a URL. Fails with a reason if the URL is not of a form that may be fetched.
-pub(super) fn of_url(url: &str) -> Result<HostAndPath, &'static str> {
+pub(super) fn parse_url(url: &str) -> Result<HostAndPath, &'static str> {
     if url.len() > MAX_URL {
         return Err("the URL is longer than 2048 bytes");
     }
@@ -140,7 +141,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_star_is_one_label_and_no_more() {
+    fn a_wildcard_matches_exactly_one_label() {
         let sns = HostPattern::new("sns.*.amazonaws.com").unwrap();
         assert!(sns.matches("sns.us-east-1.amazonaws.com"));
         assert!(sns.matches("SNS.eu-west-1.AmazonAWS.com"));
@@ -158,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_host_is_no_pattern() {
+    fn an_invalid_host_pattern_is_rejected() {
         for text in [
             "",
             "*",
@@ -191,13 +192,13 @@ mod tests {
     }
 
     #[test]
-    fn only_plain_https_urls_are_asked() {
-        let place = |url: &str| of_url(url).map(|place| (place.host, place.path));
+    fn only_plain_https_urls_are_fetched() {
+        let location = |url: &str| parse_url(url).map(|location| (location.host, location.path));
         let at = |path: &str| Ok(("a.example".to_owned(), path.to_owned()));
-        assert_eq!(place("https://a.example/x.pem?y=1"), at("/x.pem?y=1"));
-        assert_eq!(place("https://a.example:443/"), at("/"));
+        assert_eq!(location("https://a.example/x.pem?y=1"), at("/x.pem?y=1"));
+        assert_eq!(location("https://a.example:443/"), at("/"));
         let long = format!("https://a.example/{}", "x".repeat(MAX_URL));
-        assert!(of_url(&long).is_err());
+        assert!(parse_url(&long).is_err());
         for url in [
             "http://a.example/",
             "https://a.example:8443/",
@@ -208,15 +209,15 @@ mod tests {
             "",
             "https:///x",
         ] {
-            assert!(of_url(url).is_err(), "{url}");
+            assert!(parse_url(url).is_err(), "{url}");
         }
     }
 
     #[test]
-    fn a_path_holds_urls_to_it_and_its_star_crosses_no_slash() {
-        let is_of = |pattern: &str, url: &str| {
+    fn a_path_pattern_restricts_urls_and_its_wildcard_stops_at_a_slash() {
+        let matches = |pattern: &str, url: &str| {
             let pattern = HostPattern::new(pattern).unwrap();
-            pattern.is_of(&of_url(url).unwrap())
+            pattern.matches_location(&parse_url(url).unwrap())
         };
         let pem = "sns.*.amazonaws.com/SimpleNotificationService-*.pem";
         let confirm = "sns.*.amazonaws.com/?Action=ConfirmSubscription&*";
@@ -242,9 +243,9 @@ mod tests {
             ("sns.*.amazonaws.com/", "/x", false),
         ] {
             let url = format!("https://sns.eu-west-1.amazonaws.com{path}");
-            assert_eq!(is_of(pattern, &url), expected, "{pattern} {path}");
+            assert_eq!(matches(pattern, &url), expected, "{pattern} {path}");
         }
-        assert!(!is_of(
+        assert!(!matches(
             pem,
             "https://evil.example/SimpleNotificationService-a.pem"
         ));
@@ -254,7 +255,7 @@ mod tests {
     }
 
     #[test]
-    fn a_path_covers_what_it_fits_and_hosts_without_any() {
+    fn a_path_pattern_covers_matching_paths_and_hosts_without_a_path() {
         let covers = |a: &str, b: &str| {
             HostPattern::new(a)
                 .unwrap()

@@ -20,10 +20,10 @@ use rustls::RootCertStore;
 use super::{DocumentFetcher, FetchError, FetchFuture, FetchedDocument, MAX_DOCUMENT};
 
 /// The timeouts for connecting and for the whole request.
-const CONNECT: Duration = Duration::from_secs(2);
-const WHOLE: Duration = Duration::from_secs(4);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(4);
 /// How long an idle connection is kept for reuse.
-const IDLE: Duration = Duration::from_secs(15);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// A [`DocumentFetcher`] that uses HTTPS.
 pub struct HttpsFetcher {
@@ -52,8 +52,8 @@ impl HttpsFetcher {
         let options = ClientOptions {
             tls: tls::client_config(roots),
             https_only: true,
-            connect_timeout: Some(CONNECT),
-            idle_timeout: IDLE,
+            connect_timeout: Some(CONNECT_TIMEOUT),
+            idle_timeout: IDLE_TIMEOUT,
             user_timeout: None,
             proxy,
         };
@@ -62,12 +62,12 @@ impl HttpsFetcher {
         }
     }
 
-    async fn ask(&self, url: &str) -> Result<FetchedDocument, FetchError> {
-        let refused =
-            |error: http::Error| FetchError::Refused(format!("the URL is invalid: {error}"));
+    async fn send_request(&self, url: &str) -> Result<FetchedDocument, FetchError> {
+        let rejection =
+            |error: http::Error| FetchError::Rejected(format!("the URL is invalid: {error}"));
         let agent = concat!("hookgate/", env!("CARGO_PKG_VERSION"));
         let request = Request::get(url).header(header::USER_AGENT, agent);
-        let request = request.body(Empty::new()).map_err(refused)?;
+        let request = request.body(Empty::new()).map_err(rejection)?;
         let unavailable =
             |error: &dyn std::error::Error| FetchError::Unavailable(error_chain(error));
         let response = self.client.request(request).await;
@@ -83,7 +83,7 @@ impl HttpsFetcher {
         let body =
             body.map_err(
                 |error| match error.downcast_ref::<http_body_util::LengthLimitError>() {
-                    Some(_) => FetchError::Refused(format!(
+                    Some(_) => FetchError::Rejected(format!(
                         "the document is larger than {MAX_DOCUMENT} bytes"
                     )),
                     None => unavailable(error.as_ref()),
@@ -99,8 +99,9 @@ impl HttpsFetcher {
 impl DocumentFetcher for HttpsFetcher {
     fn get<'a>(&'a self, url: &'a str) -> FetchFuture<'a> {
         Box::pin(async move {
-            let late = |_| FetchError::Unavailable(format!("no response within {WHOLE:?}"));
-            tokio::time::timeout(WHOLE, self.ask(url))
+            let late =
+                |_| FetchError::Unavailable(format!("no response within {REQUEST_TIMEOUT:?}"));
+            tokio::time::timeout(REQUEST_TIMEOUT, self.send_request(url))
                 .await
                 .map_err(late)?
         })
@@ -108,13 +109,13 @@ impl DocumentFetcher for HttpsFetcher {
 }
 
 fn no_success(status: StatusCode) -> FetchError {
-    let what = format!("the host responded with {status}");
+    let message = format!("the host responded with {status}");
     match status {
         StatusCode::REQUEST_TIMEOUT | StatusCode::TOO_MANY_REQUESTS => {
-            FetchError::Unavailable(what)
+            FetchError::Unavailable(message)
         }
-        status if status.is_server_error() => FetchError::Unavailable(what),
-        _ => FetchError::Refused(what),
+        status if status.is_server_error() => FetchError::Unavailable(message),
+        _ => FetchError::Rejected(message),
     }
 }
 

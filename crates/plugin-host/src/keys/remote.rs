@@ -3,7 +3,7 @@
 use std::fmt;
 use std::sync::Arc;
 
-use super::cache::{KEEP_FAILED, KEEP_SET, KeyCache, SourceCache};
+use super::cache::{FAILURE_TTL, KEY_SET_REFETCH_INTERVAL, KeyCache, SourceCache};
 use super::fetch::FetchError;
 use super::host::HostPattern;
 use super::{
@@ -57,7 +57,7 @@ impl RemoteKeys {
 
     /// Creates an instance that returns the certificate `pem` for every URL on the `approved` hosts. Fails if the
     /// certificate cannot be parsed.
-    pub fn of_certificate(pem: &[u8], approved: Vec<HostPattern>) -> Result<Self, String> {
+    pub fn from_certificate(pem: &[u8], approved: Vec<HostPattern>) -> Result<Self, String> {
         let certificate = Certificate::read(pem).map_err(|error| error.to_string())?;
         Ok(Self {
             origin: KeyOrigin::Certificate(Arc::new(KeyDocument::Certificate(certificate))),
@@ -76,10 +76,10 @@ impl RemoteKeys {
             KeyOrigin::Keys(keys, lane) => {
                 let url = url.to_owned();
                 let kind = DocumentKind::Certificate(spec);
-                let document = keys.look(lane, &DocumentKey { url, kind })?;
+                let document = keys.lookup_cached(lane, &DocumentKey { url, kind })?;
                 if matches!(&*document, KeyDocument::Certificate(found) if !found.is_valid_at(now))
                 {
-                    return Err(KeyLookupError::Refused(
+                    return Err(KeyLookupError::Rejected(
                         "the certificate has expired or is not valid yet".into(),
                     ));
                 }
@@ -91,16 +91,16 @@ impl RemoteKeys {
     }
 
     /// Returns the key with the given id from the JSON Web Key Set at `url`.
-    pub fn of_set(&self, url: &str, id: &str) -> Result<KeyRef, KeyLookupError> {
+    pub fn key_from_set(&self, url: &str, id: &str) -> Result<KeyRef, KeyLookupError> {
         self.check(url)?;
         let KeyOrigin::Keys(keys, lane) = &self.origin else {
-            return Err(KeyLookupError::Refused("there is no key set".into()));
+            return Err(KeyLookupError::Rejected("there is no key set".into()));
         };
         let url = url.to_owned();
         let kind = DocumentKind::KeySet;
         let wanted = DocumentKey { url, kind };
         let key = KeyRef {
-            document: keys.look(lane, &wanted)?,
+            document: keys.lookup_cached(lane, &wanted)?,
             id: id.to_owned(),
         };
         if key.key().is_some() {
@@ -108,21 +108,21 @@ impl RemoteKeys {
         }
         // The key may have been published after the set was fetched. If the set cannot be refreshed, report a temporary
         // failure so that the sender retries.
-        let held = lane
-            .held(&wanted)
+        let entry = lane
+            .cached_entry(&wanted)
             .ok_or_else(|| KeyLookupError::Needed(wanted.clone()))?;
-        let again = if held.trouble.is_some() {
-            KEEP_FAILED
+        let again = if entry.failure.is_some() {
+            FAILURE_TTL
         } else {
-            KEEP_SET
+            KEY_SET_REFETCH_INTERVAL
         };
-        if keys.clock.monotonic() >= held.asked + again {
+        if keys.clock.monotonic() >= entry.requested_at + again {
             return Err(KeyLookupError::Needed(wanted));
         }
-        if let Some(reason) = &held.trouble {
+        if let Some(reason) = &entry.failure {
             return Err(KeyLookupError::Unavailable(reason.clone()));
         }
-        Err(KeyLookupError::Refused(
+        Err(KeyLookupError::Rejected(
             "the key set has no key with that id".into(),
         ))
     }
@@ -133,25 +133,30 @@ impl RemoteKeys {
     }
 
     fn check(&self, url: &str) -> Result<(), KeyLookupError> {
-        let place = host::of_url(url).map_err(|reason| KeyLookupError::Refused(reason.into()))?;
-        let has = |patterns: &[HostPattern]| patterns.iter().any(|pattern| pattern.is_of(&place));
+        let location =
+            host::parse_url(url).map_err(|reason| KeyLookupError::Rejected(reason.into()))?;
+        let has = |patterns: &[HostPattern]| {
+            patterns
+                .iter()
+                .any(|pattern| pattern.matches_location(&location))
+        };
         if has(&self.approved) && has(&self.named) {
             return Ok(());
         }
-        let what = if self
+        let message = if self
             .approved
             .iter()
-            .any(|pattern| pattern.matches(&place.host))
+            .any(|pattern| pattern.matches(&location.host))
         {
-            place.host + &place.path
+            location.host + &location.path
         } else {
-            place.host
+            location.host
         };
         let reason = format!(
             "`key_hosts` does not allow {:?}",
-            what.escape_debug().to_string()
+            message.escape_debug().to_string()
         );
-        Err(KeyLookupError::Refused(reason))
+        Err(KeyLookupError::Rejected(reason))
     }
 
     /// Fetches a document that a lookup reported as needed. Cancel safe: the fetch runs in a separate task.
@@ -169,7 +174,7 @@ impl RemoteKeys {
     pub async fn confirm(&self, url: &str) -> Result<(), FetchError> {
         match &self.origin {
             KeyOrigin::Keys(keys, lane) => {
-                let Some(_place) = lane.place().await else {
+                let Some(_permit) = lane.acquire_permits().await else {
                     let full = "too many requests are in flight for this source";
                     return Err(FetchError::Unavailable(full.into()));
                 };

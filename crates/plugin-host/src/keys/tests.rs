@@ -19,8 +19,8 @@ use tokio::net::TcpListener;
 use tokio_rustls::TlsAcceptor;
 
 use super::cache::{
-    AT_ONCE, KEEP, KEEP_FAILED, KEEP_REFUSED, KEEP_SET, KEEP_STALE, MAX_KEPT, MAX_KEPT_BYTES,
-    WAITING,
+    DEFAULT_TTL, FAILURE_TTL, KEY_SET_REFETCH_INTERVAL, MAX_CACHED_BYTES, MAX_CONCURRENT_FETCHES,
+    MAX_KEPT, MAX_STALE_AGE, MAX_WAITING, REJECTION_TTL,
 };
 use super::https::HttpsFetcher;
 use super::*;
@@ -62,13 +62,13 @@ fn certificate(issuer: &Issuer, name: &str, (from, to): (i32, i32)) -> String {
 
 /// An HTTPS server with a configurable response for each path.
 struct KeyServer {
-    answers: StdMutex<HashMap<String, String>>,
-    asked: AtomicUsize,
+    responses: StdMutex<HashMap<String, String>>,
+    request_count: AtomicUsize,
     address: SocketAddr,
     authority: Issuer,
 }
 
-fn answer(status: &str, headers: &str, body: &str) -> String {
+fn http_response(status: &str, headers: &str, body: &str) -> String {
     let length = body.len();
     format!(
         "HTTP/1.1 {status}\r\n{headers}content-length: {length}\r\nconnection: close\r\n\r\n{body}"
@@ -80,19 +80,19 @@ impl KeyServer {
         let authority = authority("the web's");
         let key = KeyPair::generate().unwrap();
         let params = CertificateParams::new(vec![HOST.to_owned()]).unwrap();
-        let own = params.signed_by(&key, &authority).unwrap();
+        let server_certificate = params.signed_by(&key, &authority).unwrap();
         let key = PrivateKeyDer::try_from(key.serialize_der()).unwrap();
         let provider = Arc::new(rustls::crypto::ring::default_provider());
         let tls = ServerConfig::builder_with_provider(provider)
             .with_safe_default_protocol_versions()
             .unwrap()
             .with_no_client_auth()
-            .with_single_cert(vec![own.der().clone()], key)
+            .with_single_cert(vec![server_certificate.der().clone()], key)
             .unwrap();
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let server = Arc::new(Self {
-            answers: StdMutex::default(),
-            asked: AtomicUsize::new(0),
+            responses: StdMutex::default(),
+            request_count: AtomicUsize::new(0),
             address: listener.local_addr().unwrap(),
             authority,
         });
@@ -110,10 +110,10 @@ impl KeyServer {
                     let length = stream.read(&mut head).await.unwrap();
                     let head = String::from_utf8_lossy(&head[..length]).into_owned();
                     let path = head.split(' ').nth(1).unwrap().to_owned();
-                    server.asked.fetch_add(1, Ordering::SeqCst);
-                    let answer = server.answers.lock().unwrap().get(&path).cloned();
-                    let answer = answer.unwrap_or_else(answer_404);
-                    let _ = stream.write_all(answer.as_bytes()).await;
+                    server.request_count.fetch_add(1, Ordering::SeqCst);
+                    let response = server.responses.lock().unwrap().get(&path).cloned();
+                    let response = response.unwrap_or_else(answer_404);
+                    let _ = stream.write_all(response.as_bytes()).await;
                     let _ = stream.shutdown().await;
                 });
             }
@@ -121,12 +121,12 @@ impl KeyServer {
         server
     }
 
-    fn has(&self, path: &str, answer: String) {
-        self.answers.lock().unwrap().insert(path.into(), answer);
+    fn has(&self, path: &str, response: String) {
+        self.responses.lock().unwrap().insert(path.into(), response);
     }
 
-    fn asked(&self) -> usize {
-        self.asked.load(Ordering::SeqCst)
+    fn request_count(&self) -> usize {
+        self.request_count.load(Ordering::SeqCst)
     }
 
     fn roots(&self) -> RootCertStore {
@@ -137,7 +137,7 @@ impl KeyServer {
 }
 
 fn answer_404() -> String {
-    answer("404 Not Found", "", "")
+    http_response("404 Not Found", "", "")
 }
 
 /// Returns a `RemoteKeys` that fetches from `server`, and the clock that its cache uses.
@@ -186,9 +186,9 @@ async fn certificate_at(remote: &RemoteKeys, path: &str) -> Result<(), KeyLookup
     remote.certificate(&url(path), NOW).map(|_| ())
 }
 
-fn refused(found: Result<(), KeyLookupError>) -> String {
+fn rejection_reason(found: Result<(), KeyLookupError>) -> String {
     match found {
-        Err(KeyLookupError::Refused(reason)) => reason,
+        Err(KeyLookupError::Rejected(reason)) => reason,
         other => panic!("{other:?}"),
     }
 }
@@ -204,7 +204,7 @@ fn unavailable(found: Result<(), KeyLookupError>) -> String {
 async fn a_certificate_is_fetched_once_and_kept() {
     let server = KeyServer::start().await;
     let pem = certificate(&authority("any"), "sign.eu.sender.example", (2020, 2040));
-    server.has("/a.pem", answer("200 OK", "", &pem));
+    server.has("/a.pem", http_response("200 OK", "", &pem));
     let (remote, _) = remote(&server, false);
     let remote = Arc::new(remote);
     let many: Vec<_> = (0..32)
@@ -216,115 +216,119 @@ async fn a_certificate_is_fetched_once_and_kept() {
     for one in many {
         assert_eq!(one.await.unwrap(), Ok(()));
     }
-    assert_eq!(server.asked(), 1);
+    assert_eq!(server.request_count(), 1);
 }
 
 #[tokio::test]
-async fn a_certificate_must_be_meant_valid_and_where_the_manifest_says_so_vouched_for() {
+async fn a_certificate_must_match_be_valid_and_be_trusted_if_the_manifest_requires_it() {
     let server = KeyServer::start().await;
-    let stranger = authority("a stranger's");
-    let by = |issuer, name, years| answer("200 OK", "", &certificate(issuer, name, years));
+    let untrusted_ca = authority("a stranger's");
+    let issued_by =
+        |issuer, name, years| http_response("200 OK", "", &certificate(issuer, name, years));
     server.has(
         "/good.pem",
-        by(&server.authority, "sign.eu.sender.example", (2020, 2040)),
+        issued_by(&server.authority, "sign.eu.sender.example", (2020, 2040)),
     );
     server.has(
         "/stranger.pem",
-        by(&stranger, "sign.eu.sender.example", (2020, 2040)),
+        issued_by(&untrusted_ca, "sign.eu.sender.example", (2020, 2040)),
     );
     server.has(
         "/old.pem",
-        by(&stranger, "sign.eu.sender.example", (2010, 2020)),
+        issued_by(&untrusted_ca, "sign.eu.sender.example", (2010, 2020)),
     );
     server.has(
         "/other.pem",
-        by(&server.authority, "www.eu.sender.example", (2020, 2040)),
+        issued_by(&server.authority, "www.eu.sender.example", (2020, 2040)),
     );
-    server.has("/text.pem", answer("200 OK", "", "hello"));
+    server.has("/text.pem", http_response("200 OK", "", "hello"));
     let (vouched, _) = remote(&server, true);
     assert_eq!(certificate_at(&vouched, "/good.pem").await, Ok(()));
-    let reason = refused(certificate_at(&vouched, "/stranger.pem").await);
+    let reason = rejection_reason(certificate_at(&vouched, "/stranger.pem").await);
     assert!(
         reason.contains("the certificate chain is not trusted"),
         "{reason}"
     );
     let (plain, _) = remote(&server, false);
     assert_eq!(certificate_at(&plain, "/stranger.pem").await, Ok(()));
-    let reason = refused(certificate_at(&plain, "/old.pem").await);
+    let reason = rejection_reason(certificate_at(&plain, "/old.pem").await);
     assert_eq!(reason, "the certificate has expired or is not valid yet");
-    let reason = refused(certificate_at(&plain, "/other.pem").await);
+    let reason = rejection_reason(certificate_at(&plain, "/other.pem").await);
     assert!(
         reason.starts_with("the certificate is for www.eu.sender.example"),
         "{reason}"
     );
-    let reason = refused(certificate_at(&plain, "/text.pem").await);
+    let reason = rejection_reason(certificate_at(&plain, "/text.pem").await);
     assert_eq!(reason, "the document is not a PEM certificate");
 }
 
 #[tokio::test]
-async fn a_refusal_is_remembered_and_a_failure_for_less_long() {
+async fn rejections_are_cached_longer_than_failures() {
     let server = KeyServer::start().await;
     server.has(
         "/moved",
-        answer(
+        http_response(
             "302 Found",
             "location: https://keys.provider.example/a\r\n",
             "",
         ),
     );
-    server.has("/broken", answer("500 Internal Server Error", "", ""));
+    server.has(
+        "/broken",
+        http_response("500 Internal Server Error", "", ""),
+    );
     server.has(
         "/large",
-        answer("200 OK", "", &"x".repeat(MAX_DOCUMENT + 1)),
+        http_response("200 OK", "", &"x".repeat(MAX_DOCUMENT + 1)),
     );
     let (remote, clock) = remote(&server, false);
-    let reason = refused(certificate_at(&remote, "/none").await);
+    let reason = rejection_reason(certificate_at(&remote, "/none").await);
     assert_eq!(reason, "the host responded with 404 Not Found");
-    let reason = refused(certificate_at(&remote, "/moved").await);
+    let reason = rejection_reason(certificate_at(&remote, "/moved").await);
     assert_eq!(reason, "the host responded with 302 Found");
-    let reason = refused(certificate_at(&remote, "/large").await);
+    let reason = rejection_reason(certificate_at(&remote, "/large").await);
     assert_eq!(reason, "the document is larger than 262144 bytes");
     let reason = unavailable(certificate_at(&remote, "/broken").await);
     assert_eq!(reason, "the host responded with 500 Internal Server Error");
-    assert_eq!(server.asked(), 4);
-    clock.advance(KEEP_FAILED);
-    refused(certificate_at(&remote, "/none").await);
-    assert_eq!(server.asked(), 4, "the refusal was asked for again");
+    assert_eq!(server.request_count(), 4);
+    clock.advance(FAILURE_TTL);
+    rejection_reason(certificate_at(&remote, "/none").await);
+    assert_eq!(server.request_count(), 4, "the refusal was asked for again");
     let pem = certificate(&authority("any"), "sign.eu.sender.example", (2020, 2040));
-    server.has("/broken", answer("200 OK", "", &pem));
+    server.has("/broken", http_response("200 OK", "", &pem));
     assert_eq!(certificate_at(&remote, "/broken").await, Ok(()));
-    clock.advance(KEEP_REFUSED);
-    server.has("/none", answer("200 OK", "", &pem));
+    clock.advance(REJECTION_TTL);
+    server.has("/none", http_response("200 OK", "", &pem));
     assert_eq!(certificate_at(&remote, "/none").await, Ok(()));
 }
 
 #[tokio::test]
-async fn a_good_certificate_serves_on_while_its_host_is_away() {
+async fn a_cached_certificate_is_used_while_its_host_is_unreachable() {
     let server = KeyServer::start().await;
     let pem = certificate(&authority("any"), "sign.eu.sender.example", (2020, 2040));
     server.has(
         "/a.pem",
-        answer("200 OK", "cache-control: public, max-age=600\r\n", &pem),
+        http_response("200 OK", "cache-control: public, max-age=600\r\n", &pem),
     );
     let (remote, clock) = remote(&server, false);
     assert_eq!(certificate_at(&remote, "/a.pem").await, Ok(()));
     clock.advance(Duration::from_secs(599));
     assert_eq!(certificate_at(&remote, "/a.pem").await, Ok(()));
-    assert_eq!(server.asked(), 1);
-    server.has("/a.pem", answer("503 Service Unavailable", "", ""));
+    assert_eq!(server.request_count(), 1);
+    server.has("/a.pem", http_response("503 Service Unavailable", "", ""));
     clock.advance(Duration::from_secs(2));
     assert_eq!(certificate_at(&remote, "/a.pem").await, Ok(()));
-    assert_eq!(server.asked(), 2);
-    clock.advance(KEEP_STALE);
+    assert_eq!(server.request_count(), 2);
+    clock.advance(MAX_STALE_AGE);
     unavailable(certificate_at(&remote, "/a.pem").await);
     // Unlike a 503, a 404 is a permanent failure.
     server.has("/a.pem", answer_404());
-    clock.advance(KEEP_FAILED);
-    refused(certificate_at(&remote, "/a.pem").await);
+    clock.advance(FAILURE_TTL);
+    rejection_reason(certificate_at(&remote, "/a.pem").await);
 }
 
 #[tokio::test]
-async fn a_host_that_is_approved_is_asked_at_the_manifests_paths_alone() {
+async fn only_the_manifest_paths_of_an_approved_host_are_fetched() {
     let (keys, _) = keys_by(Large);
     let pattern = |text: &str| vec![HostPattern::new(text).unwrap()];
     let remote = |approved, named| {
@@ -341,7 +345,7 @@ async fn a_host_that_is_approved_is_asked_at_the_manifests_paths_alone() {
     assert!(narrow.is_approved(&url("/certs/a")));
     assert!(!narrow.is_approved(&url("/other")));
     assert!(!narrow.is_approved(&url("/certs/a?b")));
-    let reason = refused(narrow.certificate(&url("/other"), NOW).map(|_| ()));
+    let reason = rejection_reason(narrow.certificate(&url("/other"), NOW).map(|_| ()));
     let whole = r#"`key_hosts` does not allow "keys.provider.example/other""#;
     assert_eq!(reason, whole);
     let narrower = remote("keys.provider.example/certs/a*", certs);
@@ -352,7 +356,7 @@ async fn a_host_that_is_approved_is_asked_at_the_manifests_paths_alone() {
 }
 
 #[tokio::test]
-async fn a_key_that_a_set_does_not_have_is_looked_for_in_a_newer_one_but_not_at_once() {
+async fn an_unknown_key_refetches_the_key_set_only_after_a_delay() {
     let server = KeyServer::start().await;
     let set = |ids: &[&str]| {
         let key = |id: &&str| {
@@ -365,59 +369,59 @@ async fn a_key_that_a_set_does_not_have_is_looked_for_in_a_newer_one_but_not_at_
             r#"{{"keys":[{},{{"kty":"oct","kid":"s","k":"AAAA"}}]}}"#,
             keys.join(",")
         );
-        answer("200 OK", "", &text)
+        http_response("200 OK", "", &text)
     };
     server.has("/jwks", set(&["a", "b"]));
     let (remote, clock) = remote(&server, false);
     let at = url("/jwks");
-    let Err(KeyLookupError::Needed(wanted)) = remote.of_set(&at, "a") else {
+    let Err(KeyLookupError::Needed(wanted)) = remote.key_from_set(&at, "a") else {
         panic!("found before it was fetched");
     };
     remote.fetch(wanted.clone()).await;
-    assert!(remote.of_set(&at, "a").is_ok());
-    let find = |id: &str| remote.of_set(&at, id).map(|_| ());
-    let unknown = Err(KeyLookupError::Refused(
+    assert!(remote.key_from_set(&at, "a").is_ok());
+    let find = |id: &str| remote.key_from_set(&at, id).map(|_| ());
+    let unknown = Err(KeyLookupError::Rejected(
         "the key set has no key with that id".into(),
     ));
     assert_eq!(find("c"), unknown);
     assert_eq!(find("s"), unknown, "a symmetric key was taken");
     assert_eq!(find(""), unknown, "one of several was taken without a name");
     server.has("/jwks", set(&["c"]));
-    clock.advance(KEEP_SET);
+    clock.advance(KEY_SET_REFETCH_INTERVAL);
     assert_eq!(find("c"), Err(KeyLookupError::Needed(wanted.clone())));
     remote.fetch(wanted).await;
     assert_eq!(find("c"), Ok(()));
     assert_eq!(find(""), Ok(()), "the only key needs no name");
-    assert_eq!(server.asked(), 2);
+    assert_eq!(server.request_count(), 2);
 }
 
 #[tokio::test]
-async fn a_key_that_may_be_in_a_newer_set_is_nobodys_to_refuse_while_its_host_is_away() {
+async fn an_unknown_key_is_not_rejected_while_the_key_set_host_is_unreachable() {
     let server = KeyServer::start().await;
     let key = r#"{"kty":"OKP","crv":"Ed25519","kid":"a","x":"11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo"}"#;
-    let set = answer("200 OK", "", &format!(r#"{{"keys":[{key}]}}"#));
+    let set = http_response("200 OK", "", &format!(r#"{{"keys":[{key}]}}"#));
     server.has("/jwks", set);
     let (remote, clock) = remote(&server, false);
     let at = url("/jwks");
-    let Err(KeyLookupError::Needed(wanted)) = remote.of_set(&at, "a") else {
+    let Err(KeyLookupError::Needed(wanted)) = remote.key_from_set(&at, "a") else {
         panic!("found before it was fetched");
     };
     remote.fetch(wanted.clone()).await;
-    server.has("/jwks", answer("503 Service Unavailable", "", ""));
-    clock.advance(KEEP_SET);
-    let find = |id: &str| remote.of_set(&at, id).map(|_| ());
+    server.has("/jwks", http_response("503 Service Unavailable", "", ""));
+    clock.advance(KEY_SET_REFETCH_INTERVAL);
+    let find = |id: &str| remote.key_from_set(&at, id).map(|_| ());
     assert_eq!(find("b"), Err(KeyLookupError::Needed(wanted.clone())));
     remote.fetch(wanted.clone()).await;
-    assert_eq!(server.asked(), 2);
+    assert_eq!(server.request_count(), 2);
     // For a few seconds, further lookups do not contact the host, and the known key keeps working.
     assert!(matches!(find("b"), Err(KeyLookupError::Unavailable(_))));
     assert_eq!(find("a"), Ok(()));
-    clock.advance(KEEP_FAILED);
+    clock.advance(FAILURE_TTL);
     assert_eq!(find("b"), Err(KeyLookupError::Needed(wanted)));
 }
 
 #[tokio::test]
-async fn hosts_that_nobody_approved_are_never_asked() {
+async fn unapproved_hosts_are_never_contacted() {
     let server = KeyServer::start().await;
     let (remote, _) = remote(&server, false);
     for url in [
@@ -434,20 +438,23 @@ async fn hosts_that_nobody_approved_are_never_asked() {
         assert!(
             matches!(
                 remote.certificate(url, NOW),
-                Err(KeyLookupError::Refused(_))
+                Err(KeyLookupError::Rejected(_))
             ),
             "{url}"
         );
         assert!(
-            matches!(remote.of_set(url, "a"), Err(KeyLookupError::Refused(_))),
+            matches!(
+                remote.key_from_set(url, "a"),
+                Err(KeyLookupError::Rejected(_))
+            ),
             "{url}"
         );
     }
-    assert_eq!(server.asked(), 0);
+    assert_eq!(server.request_count(), 0);
 }
 
 #[tokio::test]
-async fn a_server_that_cannot_prove_its_name_and_one_that_is_away_are_unavailable() {
+async fn untrusted_and_unreachable_servers_are_unavailable() {
     let server = KeyServer::start().await;
     let (untrusting, _) = remote_with(authority("another").into_roots(), server.address, false);
     let reason = unavailable(certificate_at(&untrusting, "/a.pem").await);
@@ -455,14 +462,14 @@ async fn a_server_that_cannot_prove_its_name_and_one_that_is_away_are_unavailabl
     let closed = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = closed.local_addr().unwrap();
     drop(closed);
-    let (away, _) = remote_with(server.roots(), address, false);
-    let reason = unavailable(certificate_at(&away, "/a.pem").await);
+    let (unreachable, _) = remote_with(server.roots(), address, false);
+    let reason = unavailable(certificate_at(&unreachable, "/a.pem").await);
     assert!(reason.contains("Connection refused"), "{reason}");
-    assert_eq!(server.asked(), 0);
+    assert_eq!(server.request_count(), 0);
 }
 
 #[tokio::test]
-async fn a_name_that_dns_leads_inside_is_not_connected_to() {
+async fn a_name_that_resolves_to_a_private_address_is_not_contacted() {
     // `localhost` resolves without a network, and only to loopback addresses.
     let https = HttpsFetcher::new(RootCertStore::empty(), HashMap::new(), None);
     let error = https
@@ -476,7 +483,7 @@ async fn a_name_that_dns_leads_inside_is_not_connected_to() {
 #[tokio::test]
 async fn a_proxy_is_used_except_for_hosts_with_a_configured_address() {
     let server = KeyServer::start().await;
-    server.has("/keys", answer("200 OK", "", "{}"));
+    server.has("/keys", http_response("200 OK", "", "{}"));
     let closed = TcpListener::bind("127.0.0.1:0")
         .await
         .unwrap()
@@ -494,7 +501,7 @@ async fn a_proxy_is_used_except_for_hosts_with_a_configured_address() {
 #[tokio::test]
 async fn a_key_is_fetched_through_the_tunnel_of_a_proxy() {
     let server = KeyServer::start().await;
-    server.has("/keys", answer("200 OK", "", "{}"));
+    server.has("/keys", http_response("200 OK", "", "{}"));
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let setting = format!("http://{}", listener.local_addr().unwrap());
     let proxy = hookgate_net::proxy::Proxy::from_setting(&setting, "".as_ref()).unwrap();
@@ -517,12 +524,12 @@ async fn a_key_is_fetched_through_the_tunnel_of_a_proxy() {
 }
 
 #[tokio::test]
-async fn confirming_asks_once_and_tells_what_came_of_it() {
+async fn confirmation_sends_one_request_and_reports_the_result() {
     let server = KeyServer::start().await;
-    server.has("/confirm?Token=1", answer("200 OK", "", "<xml/>"));
+    server.has("/confirm?Token=1", http_response("200 OK", "", "<xml/>"));
     let (remote, _) = remote(&server, false);
     assert_eq!(remote.confirm(&url("/confirm?Token=1")).await, Ok(()));
-    assert_eq!(server.asked(), 1);
+    assert_eq!(server.request_count(), 1);
     let error = remote.confirm(&url("/confirm?Token=2")).await.unwrap_err();
     assert_eq!(error.to_string(), "the host responded with 404 Not Found");
 }

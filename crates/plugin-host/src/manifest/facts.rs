@@ -7,7 +7,7 @@ use serde::Deserialize;
 
 use super::{Manifest, ManifestError, OptionSpec};
 use crate::delivery::EventPart;
-use crate::grammar::places;
+use crate::grammar::split_locators;
 use crate::json;
 
 /// The error for an invalid entry in a manifest's `varying` or `content_headers`.
@@ -62,9 +62,9 @@ impl ChallengeSpec {
     }
 
     /// Returns whether `text` is a valid challenge in this format.
-    pub fn fits(&self, text: &[u8]) -> bool {
-        let (least, most) = self.length;
-        (least..=most).contains(&text.len()) && text.iter().all(|byte| self.has(*byte))
+    pub fn matches(&self, text: &[u8]) -> bool {
+        let (min, max) = self.length;
+        (min..=max).contains(&text.len()) && text.iter().all(|byte| self.has(*byte))
     }
 
     fn has(&self, byte: u8) -> bool {
@@ -91,15 +91,10 @@ impl ChallengeSpec {
     /// Checks that the format allows only short strings of letters, digits and `+/=_-`. Otherwise a sender could get a
     /// forged delivery signed as a challenge.
     pub(super) fn check(&self) -> Result<(), ManifestError> {
-        let (least, most) = self.length;
+        let (min, max) = self.length;
         let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"+/=_-".contains(&byte);
         let plain = (0..=u8::MAX).all(|byte| !self.has(byte) || is_plain(byte));
-        if least == 0
-            || least > most
-            || most > MAX_CHALLENGE
-            || self.characters.is_empty()
-            || !plain
-        {
+        if min == 0 || min > max || max > MAX_CHALLENGE || self.characters.is_empty() || !plain {
             return Err(ManifestError::Challenge);
         }
         Ok(())
@@ -126,14 +121,17 @@ impl Manifest {
         located
             .chain(self.unsigned.iter().copied())
             // For a generic plugin, the options determine whether the id is signed.
-            .chain((self.id_signed == Some(false) && !self.says_how()).then_some(EventPart::Id))
+            .chain(
+                (self.id_signed == Some(false) && !self.options_define_verification())
+                    .then_some(EventPart::Id),
+            )
             .chain((!self.covers(options, "json:/")).then_some(EventPart::Body))
             .collect()
     }
 
     /// Returns whether the signature is known to cover the value at a locator that the host reads.
     pub fn signs(&self, options: &BTreeMap<String, String>, locator: &str) -> bool {
-        if self.says_how() {
+        if self.options_define_verification() {
             return self.covers(options, locator);
         }
         !self.unsigned.contains(&EventPart::Body) && is_in("{body}", locator, None, None)
@@ -179,7 +177,7 @@ impl Manifest {
     }
 
     /// Combines [`Self::identity`] and [`Self::not_signed`] into one description.
-    pub fn known_by(&self) -> String {
+    pub fn describe_event_id(&self) -> String {
         match self.not_signed().join(", ").as_str() {
             "" => self.identity().into(),
             names => format!("{} (not signed: {names})", self.identity()),
@@ -188,11 +186,11 @@ impl Manifest {
 
     /// Returns whether the plugin is generic, meaning that only a source's options describe the provider's scheme.
     pub fn is_generic(&self) -> bool {
-        self.evidence.is_none() && self.says_how()
+        self.evidence.is_none() && self.options_define_verification()
     }
 
     /// Returns whether the options define what is verified, as they do for generic plugins and their presets.
-    pub(crate) fn says_how(&self) -> bool {
+    pub(crate) fn options_define_verification(&self) -> bool {
         let options = ["signed", "algorithms", "token"];
         let mut known = self.options.iter();
         known.any(|option| options.contains(&option.name.as_str()))
@@ -223,25 +221,25 @@ impl Manifest {
             _ => return true,
         };
         // Any of several locators may supply the value, so the signature must cover all of them.
-        let mut parts = places(locator);
+        let mut parts = split_locators(locator);
         parts.all(|part| is_in(template, part, option("timestamp"), option("id")))
     }
 }
 
 /// Returns whether `template`, which describes the signed message, includes the value at `locator`.
 fn is_in(template: &str, locator: &str, timestamp: Option<&str>, id: Option<&str>) -> bool {
-    let holds = |name: &str| template.contains(&format!("{{{name}}}"));
+    let has_placeholder = |name: &str| template.contains(&format!("{{{name}}}"));
     let (kind, _) = locator.split_once(':').unwrap_or((locator, ""));
     let by_kind = match kind {
-        "json" | "json-each" | "form" => holds("body") || holds("body-sha256"),
-        "query" => holds("url") || holds("target"),
+        "json" | "json-each" | "form" => has_placeholder("body") || has_placeholder("body-sha256"),
+        "query" => has_placeholder("url") || has_placeholder("target"),
         "claim" => true,
         _ => false,
     };
     by_kind
-        || holds(locator)
-        || (holds("timestamp") && timestamp == Some(locator))
-        || (holds("id") && id == Some(locator))
+        || has_placeholder(locator)
+        || (has_placeholder("timestamp") && timestamp == Some(locator))
+        || (has_placeholder("id") && id == Some(locator))
 }
 
 #[cfg(test)]
@@ -252,12 +250,12 @@ mod tests {
         Manifest::parse(&format!(r#"{{"v":1,"name":"acme","version":"1"{rest}}}"#))
     }
 
-    fn refused(rest: &str) -> String {
+    fn rejection_reason(rest: &str) -> String {
         manifest(rest).unwrap_err().to_string()
     }
 
     #[test]
-    fn facts_about_no_part_of_a_delivery_are_refused_with_their_field() {
+    fn facts_about_unknown_delivery_parts_are_rejected_with_their_field() {
         for (json, reason) in [
             (
                 r#","varying":["attempt"]"#,
@@ -269,7 +267,11 @@ mod tests {
                 "`content_headers` contains \"X Y\"",
             ),
         ] {
-            assert!(refused(json).contains(reason), "{json}: {}", refused(json));
+            assert!(
+                rejection_reason(json).contains(reason),
+                "{json}: {}",
+                rejection_reason(json)
+            );
         }
     }
 
@@ -292,13 +294,13 @@ mod tests {
             ))
         };
         let good = spec("[4,8]", "a-f0-9_-").unwrap().challenge.unwrap();
-        for (text, fits) in [
+        for (text, matches) in [
             ("ab_-", true),
             ("abc", false),
             ("abcdefabc", false),
             ("abgh", false),
         ] {
-            assert_eq!(good.fits(text.as_bytes()), fits, "{text}");
+            assert_eq!(good.matches(text.as_bytes()), matches, "{text}");
         }
         for (length, characters) in [
             ("[0,8]", "a"),
@@ -312,7 +314,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_generic_plugin_covers_follows_from_its_options() {
+    fn the_coverage_of_a_generic_plugin_depends_on_its_options() {
         let option = |name: &str| format!(r#"{{"name":"{name}"}}"#);
         let options = ["signed", "timestamp", "id", "type", "ordering_key"]
             .map(option)

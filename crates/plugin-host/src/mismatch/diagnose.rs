@@ -23,7 +23,7 @@ const TIME: Duration = if cfg!(debug_assertions) {
     Duration::from_micros(700)
 };
 /// Fuel cost of initializing and comparing one MAC.
-const EACH: usize = 1_500;
+const FUEL_PER_MAC: usize = 1_500;
 /// Maximum size of a body to diagnose, in bytes, both before and after decompression.
 const MAX_BODY: usize = 64 << 10;
 
@@ -47,17 +47,17 @@ pub(crate) fn explain(
     if let Some(Err(host::DecodeError::TooLarge { .. })) = decoded {
         return Explanation::default();
     }
-    let asked = rehearse().unwrap_or_default();
+    let verify_requests = rehearse().unwrap_or_default();
     let plain = decoded.as_ref().and_then(|decoded| decoded.as_deref().ok());
     let (body, other_body) = match (setup.signed_body, plain) {
         (SignedBody::Decoded, Some(plain)) => {
-            let what = "with `signed_body = \"wire\"`: over the bytes as sent";
-            (plain, Some((what, &*delivery.body)))
+            let description = "with `signed_body = \"wire\"`: over the bytes as sent";
+            (plain, Some((description, &*delivery.body)))
         }
         (_, plain) => {
-            let what =
+            let description =
                 "with `signed_body = \"decoded\"`: over the body with its Content-Encoding decoded";
-            (&*delivery.body, plain.map(|plain| (what, plain)))
+            (&*delivery.body, plain.map(|plain| (description, plain)))
         }
     };
     let search = MismatchSearch {
@@ -65,13 +65,13 @@ pub(crate) fn explain(
         setup,
         body,
         other_body,
-        left: Cell::new(left),
+        remaining: Cell::new(left),
         until,
     };
-    let tried = || asked.iter().filter_map(MacRequest::of);
-    let path = Url::of(&delivery.target).path;
+    let tried = || verify_requests.iter().filter_map(MacRequest::from_request);
+    let path = Url::parse(&delivery.target).path;
     Explanation {
-        would_fit: tried().find_map(|tried| search.fits(&tried)),
+        would_match: tried().find_map(|tried| search.find_match(&tried)),
         signs_path: tried().any(|tried| tried.find(path).is_some()),
         encoding: decoded
             .as_ref()
@@ -89,21 +89,22 @@ struct MismatchSearch<'a> {
     /// description.
     other_body: Option<(&'static str, &'a [u8])>,
     /// The fuel that is left.
-    left: Cell<u64>,
+    remaining: Cell<u64>,
     until: Instant,
 }
 
 impl MismatchSearch<'_> {
     /// Charges fuel for `bytes` bytes. Returns `false` if the fuel or the time has run out.
-    fn affords(&self, bytes: usize) -> bool {
-        let left = self.left.get().checked_sub(bytes as u64);
-        self.left.set(left.unwrap_or(0));
+    fn try_charge(&self, bytes: usize) -> bool {
+        let left = self.remaining.get().checked_sub(bytes as u64);
+        self.remaining.set(left.unwrap_or(0));
         left.is_some() && Instant::now() < self.until
     }
 
     /// Returns a description of the change that makes this MAC match, if one is found.
-    fn fits(&self, tried: &MacRequest<'_>) -> Option<String> {
-        self.affords(EACH + 8 * tried.text.len()).then_some(())?;
+    fn find_match(&self, tried: &MacRequest<'_>) -> Option<String> {
+        self.try_charge(FUEL_PER_MAC + 8 * tried.text.len())
+            .then_some(())?;
         let keys = self.setup.keys.get(tried.secret)?;
         let macs = tried.macs();
         tried
@@ -113,14 +114,14 @@ impl MismatchSearch<'_> {
                 let (computed, mac) = macs
                     .iter()
                     .find(|(_, mac)| mac.length() == signature.len())?;
-                let fits = |keys: &[Key], message: &[SignedSegment], body: &[u8]| {
+                let matches = |keys: &[Key], message: &[SignedSegment], body: &[u8]| {
                     self.is_of(*mac, keys, (message, body), &signature)
                 };
                 let changes: Vec<_> = computed.iter().cloned().chain(read).collect();
                 if changes.is_empty() {
-                    self.by_one_change(tried, keys, fits)
+                    self.by_one_change(tried, keys, matches)
                 } else {
-                    fits(keys, tried.message, self.body).then(|| changes.join(", "))
+                    matches(keys, tried.message, self.body).then(|| changes.join(", "))
                 }
             })
     }
@@ -132,7 +133,7 @@ impl MismatchSearch<'_> {
         (message, body): (&[SignedSegment], &[u8]),
         signature: &[u8],
     ) -> bool {
-        self.affords(keys.len() * (length(message, body) + EACH))
+        self.try_charge(keys.len() * (length(message, body) + FUEL_PER_MAC))
             && crypto::verify_mac(mac, keys, &pieces(message, body), signature).is_some()
     }
 
@@ -142,40 +143,40 @@ impl MismatchSearch<'_> {
         &self,
         tried: &MacRequest<'_>,
         keys: &[Key],
-        fits: impl Fn(&[Key], &[SignedSegment], &[u8]) -> bool,
+        matches: impl Fn(&[Key], &[SignedSegment], &[u8]) -> bool,
     ) -> Option<String> {
         let message = tried.message;
         let body = self.body;
-        let of_message = |(changed, message): (Option<String>, Vec<SignedSegment>)| {
-            changed.filter(|_| fits(keys, &message, body))
+        let try_message = |(changed, message): (Option<String>, Vec<SignedSegment>)| {
+            changed.filter(|_| matches(keys, &message, body))
         };
-        let of_body = |(what, other): (&str, &[u8])| {
-            (other != body && fits(keys, message, other)).then(|| what.to_owned())
+        let try_body = |(description, other): (&str, &[u8])| {
+            (other != body && matches(keys, message, other)).then(|| description.to_owned())
         };
         let by_url = || {
-            self.affords(length(message, b"")).then_some(())?;
+            self.try_charge(length(message, b"")).then_some(())?;
             let urls = tried.urls(self.delivery, self.setup.public_url.as_deref());
-            urls.into_iter().find_map(of_message)
+            urls.into_iter().find_map(try_message)
         };
         let by_key = || {
             let mut forms = keys.iter().flat_map(forms);
             let (form, _) =
-                forms.find(|(_, key)| fits(std::slice::from_ref(key), message, body))?;
+                forms.find(|(_, key)| matches(std::slice::from_ref(key), message, body))?;
             Some(format!("with the key's form \"{form}\""))
         };
-        let by_bodies = |ways: &[(&str, super::variants::BodyTransform)]| {
-            let ways = ways
+        let by_bodies = |transforms: &[(&str, super::variants::BodyTransform)]| {
+            let transforms = transforms
                 .iter()
                 .filter(|_| message.contains(&SignedSegment::Body));
-            let mut ways = ways.take_while(|_| self.affords(body.len() / 2));
-            ways.find_map(|(what, before)| of_body((what, &before(body)?)))
+            let mut transforms = transforms.take_while(|_| self.try_charge(body.len() / 2));
+            transforms.find_map(|(description, before)| try_body((description, &before(body)?)))
         };
         let by_shape = || {
-            self.affords(length(message, b"")).then_some(())?;
-            tried.shapes().into_iter().find_map(of_message)
+            self.try_charge(length(message, b"")).then_some(())?;
+            tried.shapes().into_iter().find_map(try_message)
         };
         let (common, rare) = BODIES.split_at(3);
-        (self.other_body.and_then(of_body))
+        (self.other_body.and_then(try_body))
             .or_else(by_url)
             .or_else(|| by_bodies(common))
             .or_else(by_key)
@@ -186,7 +187,7 @@ impl MismatchSearch<'_> {
 
 /// Returns the length in bytes of `message` when it contains `body`.
 fn length(message: &[SignedSegment], body: &[u8]) -> usize {
-    let length = |said: &SignedSegment| match said {
+    let length = |segment: &SignedSegment| match segment {
         SignedSegment::Bytes(bytes) => bytes.len(),
         SignedSegment::Body => body.len(),
         SignedSegment::Secret => 0,
@@ -201,9 +202,9 @@ fn forms(key: &Key) -> impl Iterator<Item = (&'static str, Key)> {
         ("base64", key.decoded(KeyForm::Base64)),
         ("whsec", key.decoded(KeyForm::Whsec)),
         ("nfkd", key.decoded(KeyForm::Nfkd)),
-        ("raw", key.written(KeyForm::Hex)),
-        ("raw", key.written(KeyForm::Base64)),
-        ("raw", key.written(KeyForm::Whsec)),
+        ("raw", key.in_form(KeyForm::Hex)),
+        ("raw", key.in_form(KeyForm::Base64)),
+        ("raw", key.in_form(KeyForm::Whsec)),
     ];
     forms
         .into_iter()
@@ -217,19 +218,19 @@ mod tests {
     use crate::encoding::Encoding;
 
     #[test]
-    fn a_content_coding_that_was_signed_otherwise_is_named() {
+    fn a_signature_over_another_content_coding_is_diagnosed() {
         use std::io::Write as _;
         let text = b"{\"a\":1}";
         let mut coded = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
         coded.write_all(text).unwrap();
         let coded = coded.finish().unwrap();
-        let with = |signed_body, of: &[u8]| {
+        let with = |signed_body, signed_content: &[u8]| {
             let mut request = delivery(&coded);
             let gzip = http::HeaderValue::from_static("gzip");
             request.headers.insert(http::header::CONTENT_ENCODING, gzip);
             let mut setup = setup(KeyForm::Raw, TEXT);
             setup.signed_body = signed_body;
-            fits(asked(of, TEXT), &request, &setup).unwrap_or_default()
+            find_match(verify_request(signed_content, TEXT), &request, &setup).unwrap_or_default()
         };
         assert!(with(SignedBody::Wire, text).contains("\"decoded\""));
         assert!(with(SignedBody::Decoded, &coded).contains("\"wire\""));
@@ -240,30 +241,37 @@ mod tests {
     fn a_secret_whose_normal_form_is_the_key_is_named() {
         let typed = "s\u{e9}cret of sixteen".as_bytes();
         let normal = "se\u{301}cret of sixteen".as_bytes();
-        let found = fits(
-            asked(b"{}", normal),
+        let found = find_match(
+            verify_request(b"{}", normal),
             &delivery(b"{}"),
             &setup(KeyForm::Raw, typed),
         );
         assert_eq!(found.as_deref(), Some("with the key's form \"nfkd\""));
     }
 
-    fn fits(asked: VerifyRequest, delivery: &Delivery, setup: &SourceSetup) -> Option<String> {
-        explain(delivery, setup, 0, || Some(vec![asked])).would_fit
+    fn find_match(
+        request: VerifyRequest,
+        delivery: &Delivery,
+        setup: &SourceSetup,
+    ) -> Option<String> {
+        explain(delivery, setup, 0, || Some(vec![request])).would_match
     }
 
     const TEXT: &[u8] = b"30313233343536373839616263646566";
 
-    /// Returns a verification request whose signature was computed over the body `of` with the key `under`.
-    fn asked(of: &[u8], under: &[u8]) -> VerifyRequest {
+    /// Returns a verification request whose signature was computed over the body `signed_content` with the key `key_bytes`.
+    fn verify_request(signed_content: &[u8], key_bytes: &[u8]) -> VerifyRequest {
         let hmac = Mac::Hmac(Hash::Sha256);
-        let under = Key::decode(KeyForm::Raw, under, true).unwrap();
-        let message = [MessagePart::Bytes(b"1."), MessagePart::Bytes(of)];
+        let key_bytes = Key::decode(KeyForm::Raw, key_bytes, true).unwrap();
+        let message = [
+            MessagePart::Bytes(b"1."),
+            MessagePart::Bytes(signed_content),
+        ];
         VerifyRequest::Mac {
             secret: "secret".into(),
             mac: hmac,
             message: vec![SignedSegment::Bytes(b"1.".to_vec()), SignedSegment::Body],
-            text: Encoding::Hex.encode(&crypto::sign(hmac, &under, &message)),
+            text: Encoding::Hex.encode(&crypto::sign(hmac, &key_bytes, &message)),
             encoding: Encoding::Hex,
             fitting: None,
         }
@@ -288,57 +296,65 @@ mod tests {
         }
     }
 
-    /// Returns the diagnosis for a delivery of `body` whose signature was computed over `of` with the key `under`.
-    fn said(form: KeyForm, body: &str, of: &str, under: &[u8]) -> Option<String> {
-        let asked = asked(of.as_bytes(), under);
-        fits(asked, &delivery(body.as_bytes()), &setup(form, TEXT))
+    /// Returns the diagnosis for a delivery of `body` whose signature was computed over `signed_content` with the key `key_bytes`.
+    fn diagnosis(
+        form: KeyForm,
+        body: &str,
+        signed_content: &str,
+        key_bytes: &[u8],
+    ) -> Option<String> {
+        let request = verify_request(signed_content.as_bytes(), key_bytes);
+        find_match(request, &delivery(body.as_bytes()), &setup(form, TEXT))
     }
 
     #[test]
-    fn what_goes_wrong_most_is_named() {
-        let raw = |body, of| said(KeyForm::Raw, body, of, TEXT);
+    fn common_misconfigurations_are_diagnosed() {
+        let raw = |body, signed_content| diagnosis(KeyForm::Raw, body, signed_content, TEXT);
         let body = "{\"a\": 1}";
-        for (of, says) in [
+        for (signed_content, expected) in [
             ("{\"a\": 1}\n", "with a line break after the body"),
             ("{\"a\":1}", "with the body's JSON without spaces"),
         ] {
-            assert_eq!(raw(body, of).as_deref(), Some(says));
+            assert_eq!(raw(body, signed_content).as_deref(), Some(expected));
         }
-        let says = "without the body's last line break";
-        assert_eq!(raw("{}\r\n", "{}").as_deref(), Some(says));
+        let expected = "without the body's last line break";
+        assert_eq!(raw("{}\r\n", "{}").as_deref(), Some(expected));
         let decoded = b"0123456789abcdef";
-        let says = "with the key's form \"hex\"";
+        let expected = "with the key's form \"hex\"";
         assert_eq!(
-            said(KeyForm::Raw, body, body, decoded).as_deref(),
-            Some(says)
+            diagnosis(KeyForm::Raw, body, body, decoded).as_deref(),
+            Some(expected)
         );
-        let says = "with the key's form \"raw\"";
-        assert_eq!(said(KeyForm::Hex, body, body, TEXT).as_deref(), Some(says));
+        let expected = "with the key's form \"raw\"";
+        assert_eq!(
+            diagnosis(KeyForm::Hex, body, body, TEXT).as_deref(),
+            Some(expected)
+        );
         assert_eq!(raw(body, "{\"b\": 1}"), None);
-        assert_eq!(said(KeyForm::Raw, body, body, b"another secret"), None);
+        assert_eq!(diagnosis(KeyForm::Raw, body, body, b"another secret"), None);
     }
 
     #[test]
-    fn the_search_ends_with_its_fuel() {
+    fn the_search_stops_when_out_of_fuel() {
         let setup = setup(KeyForm::Raw, TEXT);
         let body = vec![b'x'; 40_000];
         // The empty body is the last body variant to be tried.
-        let found = |body: &[u8]| fits(asked(b"", TEXT), &delivery(body), &setup);
+        let found = |body: &[u8]| find_match(verify_request(b"", TEXT), &delivery(body), &setup);
         assert_eq!(found(&body[..1000]).as_deref(), Some("with an empty body"));
         assert_eq!(found(&body), None);
     }
 
     #[test]
     #[allow(clippy::disallowed_methods, reason = "it is time that has to pass")]
-    fn the_search_ends_with_its_time() {
+    fn the_search_stops_at_its_deadline() {
         let delivery = delivery(b"{}");
         let setup = setup(KeyForm::Raw, TEXT);
-        assert!(fits(asked(b"{}\n", TEXT), &delivery, &setup).is_some());
+        assert!(find_match(verify_request(b"{}\n", TEXT), &delivery, &setup).is_some());
         let slowly = || {
             std::thread::sleep(TIME);
-            Some(vec![asked(b"{}\n", TEXT)])
+            Some(vec![verify_request(b"{}\n", TEXT)])
         };
-        assert_eq!(explain(&delivery, &setup, 0, slowly).would_fit, None);
+        assert_eq!(explain(&delivery, &setup, 0, slowly).would_match, None);
     }
 
     #[test]

@@ -41,8 +41,8 @@ pub struct MacRequest<'a> {
 
 impl<'a> MacRequest<'a> {
     /// Converts a recorded request. Returns `None` if it is not a MAC verification.
-    pub fn of(asked: &'a VerifyRequest) -> Option<Self> {
-        match asked {
+    pub fn from_request(request: &'a VerifyRequest) -> Option<Self> {
+        match request {
             VerifyRequest::Mac {
                 secret,
                 mac,
@@ -124,7 +124,7 @@ impl<'a> MacRequest<'a> {
         let rest: Vec<_> = self
             .message
             .iter()
-            .filter(|said| **said != SignedSegment::Body)
+            .filter(|segment| **segment != SignedSegment::Body)
             .cloned()
             .collect();
         if !rest.is_empty() {
@@ -156,17 +156,17 @@ impl<'a> MacRequest<'a> {
     ) -> Vec<Variant<Vec<SignedSegment>>> {
         let tried = public_url.map_or_else(
             || delivery.target.clone(),
-            |told| delivery.external_url(told),
+            |configured| delivery.external_url(configured),
         );
-        let Some((place, bytes, at)) = self.find(&tried) else {
+        let Some((index, bytes, at)) = self.find(&tried) else {
             return Vec::new();
         };
         let with = |url: String| {
             let mut message = self.message.to_vec();
             let changed = [&bytes[..at], url.as_bytes(), &bytes[at + tried.len()..]];
-            message[place] = SignedSegment::Bytes(changed.concat());
+            message[index] = SignedSegment::Bytes(changed.concat());
             (
-                Some(format!("with the URL {}", Url::of(&url).shown())),
+                Some(format!("with the URL {}", Url::parse(&url).shown())),
                 message,
             )
         };
@@ -182,9 +182,9 @@ impl<'a> MacRequest<'a> {
         self.message
             .iter()
             .enumerate()
-            .find_map(|(place, said)| match said {
+            .find_map(|(index, segment)| match segment {
                 SignedSegment::Bytes(bytes) => {
-                    Some((place, &**bytes, memmem::find(bytes, text.as_bytes())?))
+                    Some((index, &**bytes, memmem::find(bytes, text.as_bytes())?))
                 }
                 SignedSegment::Body | SignedSegment::Secret => None,
             })
@@ -192,8 +192,8 @@ impl<'a> MacRequest<'a> {
 }
 
 /// Returns variations of the URL `tried` that a proxy or a typo in `public_url` commonly causes.
-fn other_urls(tried: &str, told: Option<&str>, delivery: &Delivery) -> Vec<String> {
-    let url = Url::of(tried);
+fn other_urls(tried: &str, configured: Option<&str>, delivery: &Delivery) -> Vec<String> {
+    let url = Url::parse(tried);
     let slashed = format!("{}/", url.path);
     let path = url.path.strip_suffix('/').unwrap_or(&slashed);
     let mut all = vec![Url { path, ..url }, Url { query: None, ..url }];
@@ -222,14 +222,14 @@ fn other_urls(tried: &str, told: Option<&str>, delivery: &Delivery) -> Vec<Strin
             .get("x-forwarded-host")
             .or_else(|| headers.get(HOST));
         let host = host.and_then(|host| host.to_str().ok()).unwrap_or(url.host);
-        let came = Url {
+        let received = Url {
             scheme: "https://",
             host,
-            ..Url::of(&delivery.target)
+            ..Url::parse(&delivery.target)
         };
-        all.extend([Url { host, ..url }, came]);
+        all.extend([Url { host, ..url }, received]);
     }
-    all.extend(told.map(Url::of));
+    all.extend(configured.map(Url::parse));
     let mut texts = Vec::new();
     for text in all.iter().map(Url::text) {
         if text != tried && !texts.contains(&text) {
@@ -241,8 +241,8 @@ fn other_urls(tried: &str, told: Option<&str>, delivery: &Delivery) -> Vec<Strin
 
 /// Returns the message with its timestamp converted from seconds to milliseconds, or vice versa.
 fn in_another_unit(message: &[SignedSegment]) -> Option<Variant<Vec<SignedSegment>>> {
-    let (place, text) = message.iter().enumerate().find_map(|(place, said)| {
-        let SignedSegment::Bytes(bytes) = said else {
+    let (index, text) = message.iter().enumerate().find_map(|(index, segment)| {
+        let SignedSegment::Bytes(bytes) = segment else {
             return None;
         };
         let text = std::str::from_utf8(bytes).ok()?;
@@ -252,17 +252,17 @@ fn in_another_unit(message: &[SignedSegment]) -> Option<Variant<Vec<SignedSegmen
             13 => (time[..10].to_owned(), "seconds"),
             _ => (format!("{time}000"), "milliseconds"),
         };
-        Some((place, (text.replacen(time, &other, 1), unit)))
+        Some((index, (text.replacen(time, &other, 1), unit)))
     })?;
     let (text, unit) = text;
     let mut changed = message.to_vec();
-    changed[place] = SignedSegment::Bytes(text.into_bytes());
+    changed[index] = SignedSegment::Bytes(text.into_bytes());
     Some((Some(format!("with the time in {unit}")), changed))
 }
 
 /// Converts `message` into MAC input, substituting `body` for the body segment.
 pub fn pieces<'a>(message: &'a [SignedSegment], body: &'a [u8]) -> Vec<MessagePart<'a>> {
-    let piece = |said: &'a SignedSegment| match said {
+    let piece = |segment: &'a SignedSegment| match segment {
         SignedSegment::Bytes(bytes) => MessagePart::Bytes(bytes),
         SignedSegment::Body => MessagePart::Bytes(body),
         SignedSegment::Secret => MessagePart::ThisKey,
@@ -397,7 +397,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn json_changes_between_its_tokens_alone() {
+    fn json_is_changed_only_between_tokens() {
         let json = b"{ \"a b\" : [1.50, {}],\n \"c\\\",d e\": \"\\\\\" }\n";
         let with = |spaces| String::from_utf8(spaced(json, spaces).unwrap()).unwrap();
         assert_eq!(
@@ -413,7 +413,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_json_or_would_grow_without_end_is_not_spaced() {
+    fn invalid_or_excessively_growing_json_is_not_reformatted() {
         for body in [b"a=1".as_slice(), b"", b"{\"a", b"{\"a\\", &[b'['; 10_000]] {
             assert_eq!(spaced(body, JsonSpacing::Indented), None);
         }

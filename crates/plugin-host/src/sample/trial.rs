@@ -15,15 +15,15 @@ use crate::{
 };
 
 /// The fixed time at which the sample is signed and verified, as Unix time in milliseconds.
-const TRIED_AT: u64 = 1_700_000_000_000;
+const TRIAL_TIME_MS: u64 = 1_700_000_000_000;
 
 /// Checks a source with two requests: an empty delivery, which reveals contradictory options, and the signed sample.
-pub(crate) fn try_out(plugin: &WasmPlugin, setup: &Arc<SourceSetup>) -> TrialResult {
+pub(crate) fn run_trial(plugin: &WasmPlugin, setup: &Arc<SourceSetup>) -> TrialResult {
     let path = format!("/in{}", setup.label);
     let mut draft = SampleValues {
         path: path.clone(),
         id: "a-sample".into(),
-        now_ms: TRIED_AT,
+        now_ms: TRIAL_TIME_MS,
         headers: Vec::new(),
         body: None,
     };
@@ -49,26 +49,31 @@ pub(crate) fn try_out(plugin: &WasmPlugin, setup: &Arc<SourceSetup>) -> TrialRes
     let signed = sign(plugin, setup, &draft);
     let handshake = mistaken_for_handshake(plugin, setup, &draft, signed.as_ref().ok());
     let tried = match signed {
-        Ok(_) => TrialResult::Fits,
-        Err(SampleError::Refused { what, reason }) => match misconfigured(&reason) {
+        Ok(_) => TrialResult::Passed,
+        Err(SampleError::Rejected {
+            what: subject,
+            reason,
+        }) => match misconfigured(&reason) {
             Some(wrong) => TrialResult::Misconfigured(wrong.to_owned()),
             // The plugin requested no signature that the host can produce, because the host does not have its keys.
-            None if what == UNSIGNED => TrialResult::Unknown,
+            None if subject == UNSIGNED => TrialResult::Unknown,
             // A generic plugin's options may require data other than headers, which its sample lacks.
             None if manifest.is_generic() => TrialResult::Unknown,
-            None => TrialResult::Refused(reason),
+            None => TrialResult::Rejected(reason),
         },
         Err(SampleError::Fault(fault)) if !fault.is_temporary() => TrialResult::Failed(fault),
         // Report a missing key only if the options specify the algorithm. Otherwise a real delivery might be verified
         // with a different key.
-        Err(obstacle) if manifest.says_how() && names_algorithm => {
+        Err(obstacle) if manifest.options_define_verification() && names_algorithm => {
             lacks_key(&obstacle, &setup.keys)
                 .map_or(TrialResult::Unknown, TrialResult::Misconfigured)
         }
         Err(_) => TrialResult::Unknown,
     };
     match (tried, handshake) {
-        (TrialResult::Fits | TrialResult::Unknown, Some(option)) => TrialResult::Handshake(option),
+        (TrialResult::Passed | TrialResult::Unknown, Some(option)) => {
+            TrialResult::Handshake(option)
+        }
         (tried, _) => tried,
     }
 }
@@ -81,23 +86,27 @@ fn mistaken_for_handshake(
     draft: &SampleValues,
     signed: Option<&SampleRequest>,
 ) -> Option<&'static str> {
-    let given = |name: &str| setup.options.get(name).map_or("", String::as_str);
+    let option_value = |name: &str| setup.options.get(name).map_or("", String::as_str);
     let mut options = HANDSHAKE_OPTIONS.into_iter();
-    let option = options.find(|name| !given(name).is_empty())?;
+    let option = options.find(|name| !option_value(name).is_empty())?;
     let manifest = plugin.manifest();
     let header = manifest
         .signature_header(&setup.options)
         .unwrap_or_default();
-    let proofs = [&format!("header:{header}"), given("header"), given("token")];
-    let is_proof = |place: &str| proofs.iter().any(|it| it.eq_ignore_ascii_case(place));
+    let proofs = [
+        &format!("header:{header}"),
+        option_value("header"),
+        option_value("token"),
+    ];
+    let is_proof = |locator: &str| proofs.iter().any(|it| it.eq_ignore_ascii_case(locator));
     let mut lacked =
-        grammar::conditions(given("challenge_if")).filter_map(|it| it.strip_prefix('!'));
+        grammar::conditions(option_value("challenge_if")).filter_map(|it| it.strip_prefix('!'));
     // If `challenge_if` tests for the absence of anything but the signature, a generic sample proves nothing: real
     // events may have that value.
     if manifest.is_generic() && !lacked.all(is_proof) {
         return None;
     }
-    let mut bare = SampleBuilder::of(manifest, setup, draft)
+    let mut bare = SampleBuilder::new(manifest, setup, draft)
         .ok()?
         .request(&PlaceholderSignature)
         .ok()?;
@@ -123,8 +132,8 @@ fn lacks_key(obstacle: &SampleError, keyring: &Keyring) -> Option<String> {
             };
             let has = first.algorithm();
             let needs = kinds.first()?;
-            let fits = keys.iter().any(|key| kinds.contains(&key.algorithm()));
-            (!fits).then(|| {
+            let matches = keys.iter().any(|key| kinds.contains(&key.algorithm()));
+            (!matches).then(|| {
                 format!("these options need an {needs} key, but `secrets.{name}` is an {has} key")
             })
         }

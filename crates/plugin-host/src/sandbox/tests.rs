@@ -149,18 +149,18 @@ fn endless_calls_of_the_host_use_up_the_fuel_before_they_cost_seconds() {
         let plugin = load(&sandbox, Guest::new(SCAN).mark("CALL", call));
         let before = computed();
         let result = plugin.handle(&delivery("none", body.clone()), &setup);
-        let taken = computed().saturating_sub(before);
-        println!("{name}: {taken:?}");
+        let elapsed = computed().saturating_sub(before);
+        println!("{name}: {elapsed:?}");
         assert!(
             matches!(result, Err(PluginFault::OutOfFuel { .. })),
             "{name}: {result:?}"
         );
-        assert!(taken < Duration::from_secs(5), "{name}: {taken:?}");
+        assert!(elapsed < Duration::from_secs(5), "{name}: {elapsed:?}");
     }
 }
 
 #[test]
-fn a_form_of_very_many_fields_is_refused_as_its_senders_fault() {
+fn a_form_of_very_many_fields_is_rejected_as_its_senders_fault() {
     let call = "(call $form (i32.const 0x2000)) (unreachable)";
     let plugin = load(&sandbox(), Guest::new(SCAN).mark("CALL", call));
     let body = b"a&".repeat(400_000);
@@ -175,17 +175,25 @@ fn a_form_of_very_many_fields_is_refused_as_its_senders_fault() {
 }
 
 #[test]
-fn memory_beyond_the_limit_is_refused_and_told_from_the_trap_that_follows() {
+fn exceeding_the_memory_limit_is_distinguished_from_the_resulting_trap() {
     let fault = fault(Guest::new(HOG).mark("THEN", "(unreachable)"));
-    let PluginFault::OutOfMemory { what, asked, limit } = fault else {
+    let PluginFault::OutOfMemory {
+        what: resource,
+        requested,
+        limit,
+    } = fault
+    else {
         panic!("{fault}");
     };
-    assert_eq!((what, limit), ("bytes of memory", 16 << 20));
-    assert!(asked > limit && asked <= limit + (1 << 20), "{asked}");
+    assert_eq!((resource, limit), ("bytes of memory", 16 << 20));
+    assert!(
+        requested > limit && requested <= limit + (1 << 20),
+        "{requested}"
+    );
 }
 
 #[test]
-fn a_plugin_that_goes_on_without_the_memory_it_was_refused_is_heard() {
+fn the_verdict_of_a_plugin_that_survives_a_denied_allocation_is_used() {
     let plugin = load(&sandbox(), Guest::new(HOG));
     match verdict(&plugin) {
         Ok(Verdict::Reject(rejection)) => assert_eq!(rejection.kind, RejectKind::Malformed),
@@ -221,7 +229,7 @@ fn an_unreachable_instruction_is_a_trap() {
 }
 
 /// Returns guests whose verdicts violate the plugin interface. An empty event occupies 30 words.
-fn lies() -> Vec<(&'static str, Guest)> {
+fn misbehaving_guests() -> Vec<(&'static str, Guest)> {
     let event = |id: &str| {
         format!(
             "(i32 0 0x2100 1) (i32 {}) (i32 {id}) (i32 {})",
@@ -267,13 +275,13 @@ fn lies() -> Vec<(&'static str, Guest)> {
 }
 
 #[test]
-fn every_lie_is_refused_with_a_reason() {
+fn every_misbehaving_guest_is_rejected_with_a_reason() {
     let sandbox = sandbox();
     let mut messages = String::new();
-    for (name, guest) in lies() {
+    for (name, guest) in misbehaving_guests() {
         let fault = verdict(&load(&sandbox, guest)).unwrap_err();
         assert!(
-            matches!(fault, PluginFault::Refused { .. }),
+            matches!(fault, PluginFault::Rejected { .. }),
             "{name}: {fault:?}"
         );
         writeln!(messages, "{name}: {fault}").unwrap();
@@ -290,12 +298,12 @@ fn harmful() -> Vec<Guest> {
         Guest::new(RECURSE),
         Guest::new(TRAP),
     ];
-    guests.extend(lies().into_iter().map(|(_, guest)| guest));
+    guests.extend(misbehaving_guests().into_iter().map(|(_, guest)| guest));
     guests
 }
 
 #[test]
-fn what_one_plugin_does_leaves_the_next_delivery_alone() {
+fn a_plugin_call_does_not_affect_the_next_delivery() {
     let sandbox = sandbox();
     let good = load(&sandbox, Guest::new(ACCEPT));
     for (n, guest) in harmful().into_iter().enumerate() {
@@ -309,7 +317,7 @@ fn what_one_plugin_does_leaves_the_next_delivery_alone() {
 }
 
 #[test]
-fn what_one_plugin_does_leaves_deliveries_at_the_same_time_alone() {
+fn a_plugin_call_does_not_affect_concurrent_deliveries() {
     let sandbox = sandbox();
     let good = load(&sandbox, Guest::new(ACCEPT));
     let harmful: Vec<_> = harmful()
@@ -334,7 +342,7 @@ fn what_one_plugin_does_leaves_deliveries_at_the_same_time_alone() {
 }
 
 #[test]
-fn the_wall_clock_ends_what_fuel_does_not() {
+fn the_timeout_stops_a_call_that_still_has_fuel() {
     let limits = SandboxLimits {
         fuel: u64::MAX,
         wall_clock: Duration::from_millis(50),
@@ -348,8 +356,7 @@ fn the_wall_clock_ends_what_fuel_does_not() {
 }
 
 #[test]
-fn a_large_body_that_uses_up_its_fuel_is_no_plugins_fault_and_one_that_takes_too_long_comes_again()
-{
+fn for_a_large_body_fuel_exhaustion_is_not_a_plugin_fault_and_a_timeout_is_retryable() {
     let large = || delivery("none", vec![b'x'; 100_000]);
     let fault = |limits| {
         let plugin = load(&Sandbox::new(limits).unwrap(), Guest::new(SPIN));
@@ -374,7 +381,7 @@ fn a_large_body_that_uses_up_its_fuel_is_no_plugins_fault_and_one_that_takes_too
 }
 
 #[test]
-fn a_wall_clock_without_end_is_no_end() {
+fn an_unlimited_timeout_never_expires() {
     let limits = SandboxLimits {
         wall_clock: Duration::MAX,
         ..limits()
@@ -384,14 +391,14 @@ fn a_wall_clock_without_end_is_no_end() {
 }
 
 #[test]
-fn a_delivery_beyond_the_slots_is_told_to_come_again() {
+fn a_delivery_without_a_free_slot_is_rejected_temporarily() {
     let sandbox = sandbox();
     let plugin = load(&sandbox, Guest::new(ACCEPT));
-    let held = plugin.slots.try_acquire_many(4).unwrap();
+    let permits = plugin.slots.try_acquire_many(4).unwrap();
     let fault = verdict(&plugin).unwrap_err();
     assert_eq!(fault.to_string(), "all 4 sandboxes are in use");
     assert!(fault.is_temporary());
-    drop(held);
+    drop(permits);
     assert_accepts(&plugin, "evt_1");
 }
 
@@ -416,7 +423,7 @@ fn plugins_load_while_every_slot_is_in_use() {
 }
 
 #[test]
-fn more_sandboxes_than_the_machine_has_room_for_are_one_clear_error() {
+fn too_many_sandboxes_for_the_machine_give_one_clear_error() {
     for concurrent_calls in [1_000_000, u32::MAX] {
         let limits = SandboxLimits {
             concurrent_calls,
@@ -530,7 +537,7 @@ fn bad_manifests() -> Vec<(&'static str, Vec<u8>)> {
 }
 
 #[test]
-fn every_file_that_is_no_plugin_is_refused_with_a_reason() {
+fn invalid_plugin_files_are_rejected_with_a_reason() {
     let sandbox = sandbox();
     let mut messages = String::new();
     for (name, bytes) in [files(), bad_manifests()].concat() {
@@ -559,7 +566,7 @@ fn files_below(directory: &std::path::Path) -> Vec<std::path::PathBuf> {
 }
 
 #[test]
-fn a_compiled_plugin_is_found_again_and_a_damaged_one_is_compiled_anew() {
+fn a_cached_plugin_is_reused_and_a_damaged_one_is_recompiled() {
     let directory = tempfile::tempdir().unwrap();
     let start = || {
         let cache = open_cache(directory.path()).unwrap();
@@ -578,13 +585,13 @@ fn a_compiled_plugin_is_found_again_and_a_damaged_one_is_compiled_anew() {
 }
 
 #[test]
-fn a_cache_that_is_no_directory_is_told_with_a_hint() {
+fn a_cache_path_that_is_not_a_directory_is_reported_with_a_hint() {
     let file = tempfile::NamedTempFile::new().unwrap();
     let cache = Some(file.path().to_owned());
-    let refused = Sandbox::new(SandboxLimits { cache, ..limits() })
+    let rejection = Sandbox::new(SandboxLimits { cache, ..limits() })
         .err()
         .unwrap();
-    let text = refused.to_string();
+    let text = rejection.to_string();
     assert!(
         text.starts_with("cannot use ") && text.contains("hint: `plugins.cache`"),
         "{text}"
@@ -592,7 +599,7 @@ fn a_cache_that_is_no_directory_is_told_with_a_hint() {
 }
 
 #[test]
-fn a_cached_plugin_is_never_compressed_anew() {
+fn a_cached_plugin_is_never_compressed_again() {
     let directory = tempfile::tempdir().unwrap();
     let cache = open_cache(directory.path()).unwrap();
     assert_eq!(

@@ -12,7 +12,7 @@ use wasmtime::{PoolConcurrencyLimitError, Store, Trap};
 
 use super::runtime::{TransformCode, TransformInstance, TransformRuntime, bindings};
 use crate::fault::PluginFault;
-use crate::limits::{CallLimits, GrowthLimiter, own_fault};
+use crate::limits::{CallLimits, GrowthLimiter, classify_fault};
 use crate::sandbox::limit_time_and_output;
 
 const MAX_ITEMS: usize = 10_000;
@@ -21,7 +21,7 @@ const MAX_ITEMS: usize = 10_000;
 const MAX_ERROR: usize = 1024;
 
 /// The limits of a call on a thread of the async runtime. The fuel lasts about a millisecond.
-const BRIEF: CallLimits = CallLimits {
+const BRIEF_LIMITS: CallLimits = CallLimits {
     body: 0,
     fuel: 4_000_000,
     memory: 4 << 20,
@@ -38,19 +38,26 @@ pub(super) struct SandboxedProgram {
     options: String,
     /// False for a template that never names the variable. Passing a header takes two calls into the instance.
     reads_headers: bool,
-    /// Whether the previous call failed or needed more than the fuel of [`BRIEF`].
+    /// Whether the previous call failed or needed more than the fuel of [`BRIEF_LIMITS`].
     is_slow: AtomicBool,
 }
 
 fn describe(error: &wasmtime::Error, limits: &CallLimits, limiter: &GrowthLimiter) -> ProgramError {
-    let fault = own_fault(error, limits, limiter);
+    let fault = classify_fault(error, limits, limiter);
     let is_temporary = fault.is_temporary() || error.is::<PoolConcurrencyLimitError>();
     let message = match (fault, error.downcast_ref()) {
         (PluginFault::OutOfFuel { limit }, _) => {
             format!("the limit of {limit} units of fuel was exceeded")
         }
-        (PluginFault::OutOfMemory { what, limit, .. }, _) => {
-            format!("the limit of {limit} {what} was exceeded")
+        (
+            PluginFault::OutOfMemory {
+                what: resource,
+                limit,
+                ..
+            },
+            _,
+        ) => {
+            format!("the limit of {limit} {resource} was exceeded")
         }
         (PluginFault::WallClock { limit }, _) => {
             format!("the time limit of {limit:?} was exceeded")
@@ -60,8 +67,8 @@ fn describe(error: &wasmtime::Error, limits: &CallLimits, limiter: &GrowthLimite
             "the limit of the stack was exceeded, or an address is invalid".into()
         }
         (_, Some(Trap::UnreachableCodeReached)) => "the code panicked".into(),
-        (PluginFault::Refused { what }, _) if !is_temporary => {
-            format!("the result is invalid or exceeds the limit on output: {what}")
+        (PluginFault::Rejected { what: resource }, _) if !is_temporary => {
+            format!("the result is invalid or exceeds the limit on output: {resource}")
         }
         (fault, _) => fault.to_string(),
     };
@@ -173,7 +180,7 @@ impl SandboxedProgram {
     pub fn check(&self) -> Result<(), ProgramError> {
         self.call(
             self.compiled()?,
-            &self.runtime.limits.of_body(0),
+            &self.runtime.limits.for_body(0),
             |exports, store| exports.call_check(store, &self.options),
         )
         .map(drop)
@@ -204,7 +211,7 @@ impl SandboxedProgram {
         });
         let (items, instance) = called.inspect_err(|_| self.is_slow.store(true, Relaxed))?;
         self.is_slow.store(
-            limits.fuel - instance.store.get_fuel().unwrap_or(0) > BRIEF.fuel,
+            limits.fuel - instance.store.get_fuel().unwrap_or(0) > BRIEF_LIMITS.fuel,
             Relaxed,
         );
         if code.is_built_in {
@@ -217,7 +224,7 @@ impl SandboxedProgram {
 impl Program for SandboxedProgram {
     fn run(&self, input: &Input) -> Result<Vec<Item>, ProgramError> {
         let code = self.compiled()?;
-        let mut limits = self.runtime.limits.of_body(input.event().body.len());
+        let mut limits = self.runtime.limits.for_body(input.event().body.len());
         // The template engine's wrappers around operators and filters take about as much fuel as the operations.
         if self.code.is_none() {
             limits.fuel = limits.fuel.saturating_mul(2);
@@ -231,6 +238,6 @@ impl Program for SandboxedProgram {
             .as_ref()
             .or(self.runtime.template_engine.get())
             .filter(|_| !self.is_slow.load(Relaxed))?;
-        self.apply(code, &BRIEF, input).ok()
+        self.apply(code, &BRIEF_LIMITS, input).ok()
     }
 }

@@ -102,7 +102,7 @@ impl TransformRuntime {
                 concurrent_calls: u32::try_from(calls).unwrap_or(u32::MAX),
                 cache,
                 runtimes,
-                ..SandboxLimits::of(true)
+                ..SandboxLimits::new(true)
             },
             sources,
             sandbox: Lazy::new(),

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use percent_encoding::percent_decode_str;
 
 /// Maximum number of headers, and of query parameters, that are parsed.
-const MOST: usize = 200;
+const MAX_PARSED_FIELDS: usize = 200;
 
 /// An HTTP request that was read from a file.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -37,7 +37,7 @@ impl CapturedRequest {
     /// Parses a request line such as `POST /path HTTP/1.1`, the headers and an empty line. The rest of the input is the
     /// body. Lines before the body may end with LF or CRLF.
     pub fn parse(bytes: &[u8]) -> Result<Self, CapturedError> {
-        let mut headers = [httparse::EMPTY_HEADER; MOST];
+        let mut headers = [httparse::EMPTY_HEADER; MAX_PARSED_FIELDS];
         let mut request = httparse::Request::new(&mut headers);
         let httparse::Status::Complete(length) = request.parse(bytes)? else {
             return Err(CapturedError::Cut);
@@ -55,14 +55,14 @@ impl CapturedRequest {
         })
     }
 
-    /// Returns up to `MOST` query parameters as pairs of `query:NAME` and value. A `+` is not decoded as a space,
+    /// Returns up to `MAX_PARSED_FIELDS` query parameters as pairs of `query:NAME` and value. A `+` is not decoded as a space,
     /// because it occurs in base64.
     pub(super) fn parameters(&self) -> Vec<(String, String)> {
         let (_, query) = self.target.split_once('?').unwrap_or_default();
         let text = |part| percent_decode_str(part).decode_utf8_lossy().into_owned();
         let pairs = query.split('&').filter_map(|pair| pair.split_once('='));
         let pairs = pairs.map(|(name, value)| (format!("query:{}", text(name)), text(value)));
-        pairs.take(MOST).collect()
+        pairs.take(MAX_PARSED_FIELDS).collect()
     }
 
     /// Returns a copy without the body's trailing newline, which editors often add to a file. Returns `None` if there

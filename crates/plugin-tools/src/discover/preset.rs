@@ -76,11 +76,15 @@ impl FieldLocation {
 
 /// Returns the JSON of a preset called `name` that verifies requests like `request`.
 pub fn write(name: &str, request: &CapturedRequest, proof: &Proof) -> String {
-    let id = place(request, &IDS, &ID_HEADERS);
-    let kind = place(request, &TYPES, &TYPE_HEADERS);
+    let id = find_field(request, &IDS, &ID_HEADERS);
+    let kind = find_field(request, &TYPES, &TYPE_HEADERS);
     let mut options = BTreeMap::new();
-    for (option, place) in [("id", &id), ("type", &kind)] {
-        options.extend(place.as_ref().map(|place| (option, place.locator())));
+    for (option, location) in [("id", &id), ("type", &kind)] {
+        options.extend(
+            location
+                .as_ref()
+                .map(|location| (option, location.locator())),
+        );
     }
     let (of, form) = match proof {
         Proof::Signature(scheme) => {
@@ -130,7 +134,11 @@ fn signature(scheme: &MacScheme) -> Vec<(&'static str, String)> {
     options
 }
 
-fn place(request: &CapturedRequest, members: &[&str], endings: &[&str]) -> Option<FieldLocation> {
+fn find_field(
+    request: &CapturedRequest,
+    members: &[&str],
+    endings: &[&str],
+) -> Option<FieldLocation> {
     let text = json_text(&request.body).unwrap_or_default();
     let body: Value = serde_json::from_str(text).unwrap_or_default();
     let is_label = |value: &Value| value.is_string() || value.is_number();
@@ -162,8 +170,8 @@ fn sample(
     let content_type = request.headers.iter();
     let content_type = content_type.filter(|(name, _)| name.eq_ignore_ascii_case("content-type"));
     headers.extend(content_type.cloned());
-    for (place, value) in [(id, "{id}"), (kind, "test")] {
-        match place {
+    for (location, value) in [(id, "{id}"), (kind, "test")] {
+        match location {
             Some(FieldLocation::Header(name)) => drop(headers.insert(name.clone(), value.into())),
             Some(FieldLocation::Member(name)) => drop(body.insert(name.clone(), value.into())),
             None => {}
@@ -178,8 +186,8 @@ fn sample(
             headers.extend(proved(scheme));
         }
         Proof::Token { locator, prefix } => {
-            let place = locator.strip_prefix("header:").unwrap_or(locator);
-            headers.insert(place.to_owned(), format!("{prefix}{{signature}}"));
+            let location = locator.strip_prefix("header:").unwrap_or(locator);
+            headers.insert(location.to_owned(), format!("{prefix}{{signature}}"));
         }
     }
     PresetSample {

@@ -60,13 +60,13 @@ fn a_plain_mac_of_the_body_is_found_in_each_hash_and_encoding() {
 
 #[test]
 fn the_time_is_found_beside_the_signature_and_in_a_header_of_its_own() {
-    let over = |message: &str| {
+    let sign = |message: &str| {
         text(
             Encoding::Hex,
             &hmac(Hash::Sha256, SECRET.as_bytes(), message),
         )
     };
-    let value = format!("t=1700000000,v1={}", over(&format!("1700000000.{BODY}")));
+    let value = format!("t=1700000000,v1={}", sign(&format!("1700000000.{BODY}")));
     let scheme = found(&[("X-Sig", &value)]);
     assert_eq!(scheme.signed, "{timestamp}.{body}");
     assert_eq!(scheme.written.separator, Some(','));
@@ -83,7 +83,7 @@ fn the_time_is_found_beside_the_signature_and_in_a_header_of_its_own() {
         let scheme = found(&[
             ("X-Request-Id", "7"),
             ("X-Time", value),
-            ("X-Sig", &over(&format!("v0:{value}:{BODY}"))),
+            ("X-Sig", &sign(&format!("v0:{value}:{BODY}"))),
         ]);
         assert_eq!(scheme.signed, "v0:{timestamp}:{body}");
         let time = scheme.time.unwrap();
@@ -117,21 +117,21 @@ fn ids_targets_digests_and_other_key_forms_are_found() {
         ("whsec", "v1,")
     );
 
-    let over = |message: &str| {
+    let sign = |message: &str| {
         text(
             Encoding::Hex,
             &hmac(Hash::Sha256, SECRET.as_bytes(), message),
         )
     };
-    let called = found(&[("X-Sig", &over(&format!("POST\n/hooks/acme?a=1\n{BODY}")))]);
+    let called = found(&[("X-Sig", &sign(&format!("POST\n/hooks/acme?a=1\n{BODY}")))]);
     assert_eq!(called.signed, "{method}\n{target}\n{body}");
     let digest = data_encoding::HEXLOWER.encode(&crypto::sha256(BODY.as_bytes()));
     let hashed = found(&[
         ("X-Time", time),
-        ("X-Sig", &over(&format!("{time}.{digest}"))),
+        ("X-Sig", &sign(&format!("{time}.{digest}"))),
     ]);
     assert_eq!(hashed.signed, "{timestamp}.{body-sha256}");
-    let plain = Hash::Sha256.of(format!("{BODY}{SECRET}").as_bytes());
+    let plain = Hash::Sha256.digest_bytes(format!("{BODY}{SECRET}").as_bytes());
     let plain = found(&[("X-Sig", &text(Encoding::Hex, &plain))]);
     assert_eq!(
         (plain.algorithm, plain.signed.as_str()),
@@ -140,7 +140,7 @@ fn ids_targets_digests_and_other_key_forms_are_found() {
 }
 
 #[test]
-fn a_token_is_found_with_what_stands_before_it() {
+fn a_token_is_found_with_its_prefix() {
     let proof = find(
         &request(&[("Authorization", &format!("Bearer {SECRET}"))]),
         SECRET.as_bytes(),
@@ -195,8 +195,8 @@ fn a_preset_repeats_nothing_of_the_request_but_names() {
 }
 
 #[test]
-fn what_is_no_request_says_why() {
-    for (bytes, said) in [
+fn a_malformed_request_is_rejected_with_a_reason() {
+    for (bytes, expected) in [
         (&b"{}\n"[..], "the file is not an HTTP request"),
         (b"POST / HTTP/1.1\r\nHost: a", "the headers do not end"),
         (
@@ -205,7 +205,7 @@ fn what_is_no_request_says_why() {
         ),
     ] {
         let error = CapturedRequest::parse(bytes).unwrap_err().to_string();
-        assert!(error.starts_with(said), "{error}");
+        assert!(error.starts_with(expected), "{error}");
     }
     let lines = CapturedRequest::parse(b"POST /a HTTP/1.1\nX-A: b\n\nbody\n").unwrap();
     assert_eq!(
@@ -220,7 +220,7 @@ fn what_is_no_request_says_why() {
 }
 
 #[test]
-fn signature_time_and_token_are_found_in_the_query_and_stand_there_in_the_sample() {
+fn signature_time_and_token_are_found_in_the_query_and_kept_there_in_the_sample() {
     let mac = hmac(
         Hash::Sha256,
         SECRET.as_bytes(),

@@ -10,23 +10,23 @@ use super::format::{Expectation, Vector, VectorKind};
 const TOLERANCE: Duration = Duration::from_secs(300);
 /// Turns an accepted event into a rejection if its signed timestamp is too far from the vector's time, as the ingest
 /// pipeline does.
-pub(super) fn hold_to_tolerance(vector: &Vector, verdict: Verdict) -> Verdict {
+pub(super) fn apply_tolerance(vector: &Vector, verdict: Verdict) -> Verdict {
     let (Verdict::Accept(event), Some(now)) = (&verdict, vector.timestamp_now) else {
         return verdict;
     };
     let now = now.saturating_mul(1000);
     let signed = event.signed_at.unwrap_or(now);
     let source = vector.configured();
-    let (most, direction) = if signed > now {
+    let (max, direction) = if signed > now {
         (source.map(|it| it.max_future), "ahead")
     } else {
         (source.map(|it| it.max_age), "ago")
     };
-    let away = Duration::from_millis(signed.abs_diff(now));
-    if away <= most.unwrap_or(TOLERANCE) {
+    let offset = Duration::from_millis(signed.abs_diff(now));
+    if offset <= max.unwrap_or(TOLERANCE) {
         return verdict;
     }
-    let reason = format!("signed {} s {direction}", away.as_secs());
+    let reason = format!("signed {} s {direction}", offset.as_secs());
     Verdict::Reject(Rejection::new(RejectKind::Stale, reason))
 }
 
@@ -65,9 +65,10 @@ fn accept_objection(vector: &Vector, event: &Event, is_batch: bool) -> Option<St
         return Some("the request should have been treated as a handshake".into());
     }
     let expected = vector.event_id.as_ref()?;
-    let is_it =
+    let is_match =
         |id: &String| id == expected || (is_batch && id.split(',').any(|one| one == expected));
-    (!event.id.as_ref().is_some_and(is_it)).then(|| format!("the id should have been {expected}"))
+    (!event.id.as_ref().is_some_and(is_match))
+        .then(|| format!("the id should have been {expected}"))
 }
 
 fn respond_objection(vector: &Vector, response: &Response) -> Option<String> {

@@ -16,7 +16,7 @@ use super::{OptionsFile, Vector, any_setup, delivery};
 use crate::SECRET_FORMS;
 
 /// Maximum number of explanations to report.
-const MOST: usize = 3;
+const MAX_EXPLANATIONS: usize = 3;
 
 /// Returns descriptions of the changes that would make the vector's signature match, simplest first. If there are none,
 /// returns one sentence that says so.
@@ -28,21 +28,26 @@ pub fn explain(plugin: &WasmPlugin, vector: &Vector, presets: &OptionsFile) -> V
         return Vec::new();
     };
     let delivery = Arc::new(delivery(vector));
-    let asked = plugin.rehearse(&delivery, &setup);
-    let asked = asked.map(|(_, asked)| asked).unwrap_or_default();
-    let macs: Vec<_> = asked.iter().filter_map(MacRequest::of).collect();
+    let verify_requests = plugin.rehearse(&delivery, &setup);
+    let verify_requests = verify_requests
+        .map(|(_, verify_requests)| verify_requests)
+        .unwrap_or_default();
+    let macs: Vec<_> = verify_requests
+        .iter()
+        .filter_map(MacRequest::from_request)
+        .collect();
     if macs.is_empty() {
         return vec![
             "the plugin checked no MAC: it rejected the request earlier, or verifies it in another way".into(),
         ];
     }
-    let fitting = |tried: &MacRequest<'_>| {
+    let matches_for = |tried: &MacRequest<'_>| {
         let form = manifest.secret(tried.secret).map(|spec| spec.form);
         let mut messages = tried.shapes();
         messages.extend(tried.urls(&delivery, setup.public_url.as_deref()));
-        fitting(tried, form.unwrap_or_default(), &messages, vector)
+        find_matches(tried, form.unwrap_or_default(), &messages, vector)
     };
-    let mut found: Vec<_> = macs.iter().flat_map(fitting).collect();
+    let mut found: Vec<_> = macs.iter().flat_map(matches_for).collect();
     found.sort_by_key(|changes| (changes.len(), changes.join(", ").len()));
     found.dedup();
     if found.is_empty() {
@@ -52,13 +57,14 @@ pub fn explain(plugin: &WasmPlugin, vector: &Vector, presets: &OptionsFile) -> V
                 .into(),
         ];
     }
-    let told = found.into_iter().take(MOST);
-    told.map(|changes| format!("the signature would match {}", changes.join(", ")))
+    let reported = found.into_iter().take(MAX_EXPLANATIONS);
+    reported
+        .map(|changes| format!("the signature would match {}", changes.join(", ")))
         .collect()
 }
 
 /// Returns every combination of changes that makes the signature match.
-fn fitting(
+fn find_matches(
     tried: &MacRequest<'_>,
     form: KeyForm,
     messages: &[Variant<Vec<SignedSegment>>],
@@ -76,8 +82,8 @@ fn fitting(
             for (body_changed, body) in &bodies {
                 for (message_changed, message) in messages {
                     let computed = crypto::sign(*mac, &key, &pieces(message, body));
-                    let fits = signatures.iter().filter(|(_, bytes)| *bytes == computed);
-                    found.extend(fits.map(|(signature_changed, _)| {
+                    let matches = signatures.iter().filter(|(_, bytes)| *bytes == computed);
+                    found.extend(matches.map(|(signature_changed, _)| {
                         let all = [
                             &key_changed,
                             mac_changed,
@@ -97,29 +103,29 @@ fn fitting(
 }
 
 fn keys(value: &[u8], own: KeyForm) -> Vec<Variant<Key>> {
-    let way = |(form, name): (KeyForm, &str)| {
+    let variant = |(form, name): (KeyForm, &str)| {
         let key = Key::decode(form, value, true).ok()?;
         let changed = (form != own).then(|| format!("with the key's form \"{name}\""));
         Some((changed, key))
     };
-    SECRET_FORMS.into_iter().filter_map(way).collect()
+    SECRET_FORMS.into_iter().filter_map(variant).collect()
 }
 
 /// Returns the vector's body, followed by the variants that may have been signed instead.
 fn bodies(vector: &Vector) -> Vec<Variant<Cow<'_, [u8]>>> {
     let body = &*vector.body;
     let decoded = without_coding(&vector.headers, &vector.body).map(|decoded| {
-        let what =
+        let description =
             "with `signed_body = \"decoded\"`: over the body with its Content-Encoding decoded";
-        (what, decoded.to_vec())
+        (description, decoded.to_vec())
     });
     let others = BODIES
         .iter()
-        .filter_map(|(what, before)| Some((*what, before(body)?)));
+        .filter_map(|(description, before)| Some((*description, before(body)?)));
     let mut all: Vec<Variant<Cow<'_, [u8]>>> = vec![(None, body.into())];
-    for (what, other) in decoded.into_iter().chain(others) {
+    for (description, other) in decoded.into_iter().chain(others) {
         if !all.iter().any(|(_, known)| **known == *other) {
-            all.push((Some(what.to_owned()), other.into()));
+            all.push((Some(description.to_owned()), other.into()));
         }
     }
     all
@@ -141,7 +147,7 @@ mod tests {
             text: text.as_bytes(),
             encoding: Encoding::Hex,
         };
-        let mut found = fitting(&own, form, &own.shapes(), &vector);
+        let mut found = find_matches(&own, form, &own.shapes(), &vector);
         found.sort_by_key(Vec::len);
         found.first().cloned().unwrap_or_default()
     }
@@ -156,7 +162,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_otherwise_is_told_be_it_one_thing_or_several() {
+    fn single_and_multiple_differences_are_reported() {
         let hex = |bytes: &[u8]| String::from_utf8(Encoding::Hex.encode(bytes)).unwrap();
         let vector = r#"{"provider":"p","scheme":"s","expect":"valid","body":"{ \"a\": 1 }\n",
             "secrets":["30313233343536373839616263646566"]}"#;

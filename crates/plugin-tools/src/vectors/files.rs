@@ -25,12 +25,12 @@ pub enum VectorsError {
     #[error("reading {}: {}", .0.display(), .1)]
     Encoding(PathBuf, NotUtf8),
     /// The file is not JSON, or does not have the expected structure.
-    #[error("reading {}: the file is not {what}: {source}\nhint: docs/guides/plugins.md describes every field, under *Vectors* and *The options file*", path.display())]
+    #[error("reading {}: the file is not {expected}: {source}\nhint: docs/guides/plugins.md describes every field, under *Vectors* and *The options file*", path.display())]
     Malformed {
         /// The file.
         path: PathBuf,
         /// A description of the expected contents.
-        what: &'static str,
+        expected: &'static str,
         /// The parse error and its position.
         source: serde_json::Error,
     },
@@ -81,7 +81,7 @@ pub fn read_options(path: &Path) -> Result<OptionsFile, VectorsError> {
 
 fn read_json<T: serde::de::DeserializeOwned>(
     path: &Path,
-    what: &'static str,
+    expected: &'static str,
 ) -> Result<T, VectorsError> {
     let text = std::fs::read(path).map_err(|source| VectorsError::Unreadable {
         path: path.into(),
@@ -93,7 +93,7 @@ fn read_json<T: serde::de::DeserializeOwned>(
         Err(encoding) => VectorsError::Encoding(path.into(), encoding),
         Ok(_) => VectorsError::Malformed {
             path: path.into(),
-            what,
+            expected,
             source,
         },
     })

@@ -11,7 +11,7 @@ pub struct VectorReport {
     /// The number of vectors per scheme that were skipped because the manifest does not list the scheme.
     pub skipped: BTreeMap<String, usize>,
     /// The number of vectors that were skipped because they belong to, or were recorded for, a different provider.
-    pub of_others: usize,
+    pub other_scheme_count: usize,
 }
 
 impl VectorReport {
@@ -35,7 +35,7 @@ impl VectorReport {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct VectorResult {
     /// The vector's position in the file, starting at 1.
-    pub place: usize,
+    pub position: usize,
     /// The vector's signature scheme.
     pub scheme: String,
     /// The vector's provider.
@@ -43,19 +43,19 @@ pub struct VectorResult {
     /// Whether the verdict was the expected one.
     pub passed: bool,
     /// A description of the actual result and, for a failed vector, of the expected result.
-    pub what: String,
+    pub description: String,
 }
 
 impl fmt::Display for VectorResult {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let word = if self.passed { "ok    " } else { "FAILED" };
         let Self {
-            place,
+            position,
             scheme,
             provider,
-            what,
+            description,
             ..
         } = self;
-        write!(f, "{word} #{place} {scheme}/{provider}: {what}")
+        write!(f, "{word} #{position} {scheme}/{provider}: {description}")
     }
 }

@@ -74,7 +74,7 @@ pub(super) fn setup(
     let hosts = manifest.key_hosts.iter();
     let hosts = hosts.filter_map(|host| HostPattern::new(host)).collect();
     let remote = vector.cert_pem.as_ref().map(|pem| {
-        RemoteKeys::of_certificate(pem.as_bytes(), hosts)
+        RemoteKeys::from_certificate(pem.as_bytes(), hosts)
             .map_err(|error| format!("the vector's certificate cannot be used: {error}"))
     });
     // Fail if a required option is missing. Otherwise an invalid vector would pass merely because the source is

@@ -9,12 +9,12 @@ use hookgate_plugin_host::PluginFault;
 use super::*;
 
 /// Returns a plugin that produces the same result for every delivery.
-fn fixed(answer: Result<Verdict, PluginFault>) -> FakePlugin {
+fn fixed(verdict: Result<Verdict, PluginFault>) -> FakePlugin {
     let json = r#"{"v":1,"name":"fixed","version":"1","schemes":["fixed"],"secrets":[
             {"name":"first","kind":"mac","form":"hex"},
             {"name":"second","kind":"mac"},
             {"name":"key","kind":"public-key"}]}"#;
-    FakePlugin::of(json, answer)
+    FakePlugin::with_manifest(json, verdict)
 }
 
 fn run_one(plugin: &FakePlugin, vector: &str, presets: &str) -> VectorResult {
@@ -44,26 +44,26 @@ fn respond(body: &str) -> Verdict {
     })
 }
 
-fn vector(expect: &str, more: &str) -> String {
-    format!(r#"{{"provider":"p","scheme":"fixed","expect":"{expect}"{more}}}"#)
+fn vector(expect: &str, extra: &str) -> String {
+    format!(r#"{{"provider":"p","scheme":"fixed","expect":"{expect}"{extra}}}"#)
 }
 
 /// Runs one vector, and returns whether it passed and the description of the result.
-fn outcome(answer: Verdict, expect: &str, more: &str) -> (bool, String) {
-    outcome_of(Ok(answer), expect, more)
+fn outcome(verdict: Verdict, expect: &str, extra: &str) -> (bool, String) {
+    outcome_of(Ok(verdict), expect, extra)
 }
 
-fn outcome_of(answer: Result<Verdict, PluginFault>, expect: &str, more: &str) -> (bool, String) {
-    let line = run_one(&fixed(answer), &vector(expect, more), "{}");
-    (line.passed, line.what)
+fn outcome_of(verdict: Result<Verdict, PluginFault>, expect: &str, extra: &str) -> (bool, String) {
+    let line = run_one(&fixed(verdict), &vector(expect, extra), "{}");
+    (line.passed, line.description)
 }
 
-fn passed(what: &str) -> (bool, String) {
-    (true, what.into())
+fn passed(description: &str) -> (bool, String) {
+    (true, description.into())
 }
 
-fn failed(what: &str) -> (bool, String) {
-    (false, what.into())
+fn failed(description: &str) -> (bool, String) {
+    (false, description.into())
 }
 
 #[test]
@@ -81,7 +81,7 @@ fn a_valid_delivery_passes_when_it_is_accepted_with_its_id() {
 }
 
 #[test]
-fn an_invalid_delivery_passes_when_it_is_refused_and_never_by_a_fault() {
+fn an_invalid_delivery_passes_when_it_is_rejected_and_never_by_a_fault() {
     assert_eq!(
         outcome(reject(), "invalid", ""),
         passed("rejected as bad-signature: no")
@@ -98,7 +98,7 @@ fn an_invalid_delivery_passes_when_it_is_refused_and_never_by_a_fault() {
 }
 
 #[test]
-fn signed_times_are_held_against_the_vectors_clock_alone() {
+fn signed_times_are_checked_only_against_the_vector_clock() {
     let at = |signed_at| {
         outcome(
             accept("e1", signed_at),
@@ -117,7 +117,7 @@ fn signed_times_are_held_against_the_vectors_clock_alone() {
 }
 
 #[test]
-fn a_handshake_passes_when_it_is_answered_to_the_byte() {
+fn a_handshake_passes_when_the_response_matches_exactly() {
     let handshake = r#","kind":"handshake","expected_response":"yes""#;
     assert_eq!(
         outcome(respond("yes"), "valid", handshake),
@@ -135,19 +135,19 @@ fn a_handshake_passes_when_it_is_answered_to_the_byte() {
 #[test]
 fn the_source_is_made_of_the_vector_and_the_nearest_preset() {
     let plugin = fixed(Ok(accept("e1", 0)));
-    let more = r#","method":"GET","url":"https://h.example/a/b?c=d?e","timestamp_now":7,
+    let extra = r#","method":"GET","url":"https://h.example/a/b?c=d?e","timestamp_now":7,
         "headers":{"X-A":"1","x-a":"2"},"sig_header":"X-Sig","body":"{}",
         "secrets":["first key of the source","second key of the source"],"public_key":"PUBLIC"}"#;
-    let more = more.replace("PUBLIC", "an Ed25519 key that is 32 bytes!");
+    let extra = extra.replace("PUBLIC", "an Ed25519 key that is 32 bytes!");
     let presets = r#"{"fixed/p":{"options":{"id":"json:/id","depth":2},"key_forms":{"first":"raw"}},
         "fixed":{"options":{"id":"wrong"}}}"#;
     let line = run_one(
         &plugin,
-        &vector("valid", more.trim_end_matches('}')),
+        &vector("valid", extra.trim_end_matches('}')),
         presets,
     );
     assert!(line.passed, "{line}");
-    let (delivery, setup) = plugin.asked().pop().unwrap();
+    let (delivery, setup) = plugin.calls().pop().unwrap();
     assert_eq!(setup.public_url.as_deref(), Some("https://h.example/a/b"));
     assert_eq!(
         delivery.external_url("https://h.example/a/b"),
@@ -172,7 +172,7 @@ fn the_source_is_made_of_the_vector_and_the_nearest_preset() {
 }
 
 #[test]
-fn weak_and_empty_keys_are_noted_and_a_secret_that_is_no_key_fails() {
+fn weak_and_empty_keys_are_noted_and_a_secret_that_is_not_a_key_fails() {
     let weak = outcome(reject(), "invalid", r#","secrets":["00ff"]"#);
     assert_eq!(
         weak,
@@ -187,14 +187,14 @@ fn weak_and_empty_keys_are_noted_and_a_secret_that_is_no_key_fails() {
 }
 
 #[test]
-fn a_delivery_refused_for_want_of_an_option_proves_nothing() {
+fn a_rejection_for_a_missing_option_proves_nothing() {
     let mut plugin = fixed(Ok(reject()));
     let option = r#"{"name":"header","required":true}"#;
     plugin.manifest.options = vec![serde_json::from_str(option).unwrap()];
     let line = run_one(&plugin, &vector("invalid", ""), "{}");
     assert!(!line.passed);
     let reason = "the vector's source has no option \"header\", which the manifest requires";
-    assert_eq!(line.what, reason);
+    assert_eq!(line.description, reason);
     assert!(
         run_one(
             &plugin,
@@ -207,8 +207,8 @@ fn a_delivery_refused_for_want_of_an_option_proves_nothing() {
 
 #[test]
 fn bodies_are_text_base64_or_repeated_text() {
-    let body = |more: &str| {
-        let vector = serde_json::from_str::<Vector>(&vector("valid", more));
+    let body = |extra: &str| {
+        let vector = serde_json::from_str::<Vector>(&vector("valid", extra));
         vector
             .map(|vector| vector.body)
             .map_err(|error| error.to_string())
@@ -236,7 +236,7 @@ fn bodies_are_text_base64_or_repeated_text() {
 }
 
 #[test]
-fn vectors_of_other_schemes_are_counted_and_nothing_run_is_no_success() {
+fn vectors_of_other_schemes_are_counted_and_an_empty_run_fails() {
     let other = r#"{"provider":"p","scheme":"other","expect":"valid"}"#;
     let vectors: Vec<Vector> = serde_json::from_str(&format!("[{other},{other}]")).unwrap();
     let report = run(&fixed(Ok(reject())), &vectors, &OptionsFile::default());

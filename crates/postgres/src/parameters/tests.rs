@@ -1,7 +1,7 @@
 //! Tests how the parameters of libpq are combined, ignored and rejected.
 
 use crate::DatabaseSettings;
-use crate::settings::place;
+use crate::settings::format_host;
 
 #[test]
 fn the_query_overrides_the_hosts_and_ports_of_the_url() {
@@ -15,8 +15,8 @@ fn the_query_overrides_the_hosts_and_ports_of_the_url() {
         ("postgres://%2Frun%2Fdb/d", "/run/db:5432"),
     ] {
         let hosts = DatabaseSettings::from_url(url).unwrap().hosts;
-        let places: Vec<_> = hosts.iter().map(place).collect();
-        assert_eq!(places.join(" "), expected, "{url}");
+        let addresses: Vec<_> = hosts.iter().map(format_host).collect();
+        assert_eq!(addresses.join(" "), expected, "{url}");
     }
 }
 

@@ -39,7 +39,7 @@ fn each_host_gets_the_password_of_its_first_matching_line() {
         ("u:given@a/d", "given"),
     ] {
         let url = format!("postgres://{start}?passfile=pgpass");
-        let hosts = DatabaseSettings::below(&url, directory.path())
+        let hosts = DatabaseSettings::from_url_relative_to(&url, directory.path())
             .unwrap()
             .hosts;
         let found: Vec<_> = hosts
@@ -53,7 +53,10 @@ fn each_host_gets_the_password_of_its_first_matching_line() {
 #[test]
 fn a_password_file_that_others_can_read_is_rejected() {
     let directory = directory_with("*:*:*:*:hunter2", 0o640);
-    let error = DatabaseSettings::below("postgres://u@h/d?passfile=pgpass", directory.path());
+    let error = DatabaseSettings::from_url_relative_to(
+        "postgres://u@h/d?passfile=pgpass",
+        directory.path(),
+    );
     let message = error.unwrap_err().to_string();
     assert!(
         message.contains("group or world access") && !message.contains("hunter2"),
@@ -65,12 +68,12 @@ fn a_password_file_that_others_can_read_is_rejected() {
 async fn the_password_from_the_file_logs_in() {
     let server = Postgres::start("", &[]).unwrap();
     let sql = server.connect("postgres").await.unwrap();
-    sql.ask("CREATE ROLE guarded LOGIN SUPERUSER PASSWORD 'hunter2'")
+    sql.query("CREATE ROLE guarded LOGIN SUPERUSER PASSWORD 'hunter2'")
         .await;
     let port = server.port();
     let directory = directory_with(&format!("127.0.0.1:{port}:*:guarded:hunter2\n"), 0o600);
     let url = format!("postgres://guarded@127.0.0.1:{port}/postgres?passfile=pgpass");
-    let settings = DatabaseSettings::below(&url, directory.path()).unwrap();
+    let settings = DatabaseSettings::from_url_relative_to(&url, directory.path()).unwrap();
     // A configuration file may contain this URL.
     assert!(!settings.has_password());
     settings.migrate().await.unwrap();

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use hookgate_config::secret::Environment;
 
-use crate::settings::place;
+use crate::settings::format_host;
 use crate::{DatabaseSettings, UrlError};
 
 const FILES: [(&str, &str); 3] = [
@@ -56,7 +56,7 @@ fn a_service_supplies_the_parameters_that_the_url_lacks() {
         ("postgres://?service=shared", "", "system:5432"),
     ] {
         assert_eq!(
-            place(&parse(url, file).unwrap().hosts[0]),
+            format_host(&parse(url, file).unwrap().hosts[0]),
             expected,
             "{url}"
         );

@@ -27,12 +27,12 @@ fn identity(common_name: &str, names: &[&str], issuer: Option<&Identity>) -> Ide
     Identity::signed_by(params, key, issuer).unwrap()
 }
 
-fn server(identity: &Identity, settings: &str, more: &[(&str, &str)]) -> Postgres {
+fn server(identity: &Identity, settings: &str, extra: &[(&str, &str)]) -> Postgres {
     let certificate = identity.pem();
     let key = identity.key().serialize_pem();
     let files = [
         &[("server.crt", &*certificate), ("server.key", &*key)],
-        more,
+        extra,
     ]
     .concat();
     Postgres::start(&format!("ssl = on\n{settings}"), &files).unwrap()
@@ -40,7 +40,7 @@ fn server(identity: &Identity, settings: &str, more: &[(&str, &str)]) -> Postgre
 
 /// Returns whether the worker connects. Relative paths start in `directory`.
 async fn connects(url: &str, directory: &Path) -> bool {
-    DatabaseSettings::below(url, directory)
+    DatabaseSettings::from_url_relative_to(url, directory)
         .unwrap()
         .migrate()
         .await
@@ -127,7 +127,7 @@ async fn a_client_certificate_is_presented() {
     std::fs::write(directory.path().join("a.crt"), client.pem()).unwrap();
     std::fs::write(directory.path().join("a.key"), client.key().serialize_pem()).unwrap();
     let url = server.url("postgres") + "?sslmode=require&sslcert=a.crt&sslkey=a.key";
-    let settings = DatabaseSettings::below(&url, directory.path()).unwrap();
+    let settings = DatabaseSettings::from_url_relative_to(&url, directory.path()).unwrap();
     settings.migrate().await.unwrap();
     let database = crate::Database::new(settings);
     let query = "SELECT client_dn FROM pg_stat_ssl WHERE pid = pg_backend_pid()";

@@ -17,7 +17,7 @@ pub struct ClockSkew {
 
 impl ClockSkew {
     /// Creates a tracker for the named backend. The skew is zero until the first measurement.
-    pub fn of(backend: &'static str) -> Self {
+    pub fn new(backend: &'static str) -> Self {
         Self {
             backend,
             ahead_ms: AtomicI64::new(0),
@@ -30,18 +30,18 @@ impl ClockSkew {
     }
 
     /// Records the backend's timestamp `stamp`, which is accurate to `resolution`. By the local clock, the request was
-    /// sent at `asked` and the response arrived at `had`. All times are in milliseconds since the Unix epoch.
-    pub fn observe(&self, asked: u64, had: u64, stamp: u64, resolution: Duration) {
+    /// sent at `sent_at` and the response arrived at `received_at`. All times are in milliseconds since the Unix epoch.
+    pub fn observe(&self, sent_at: u64, received_at: u64, stamp: u64, resolution: Duration) {
         let resolution = u64::try_from(resolution.as_millis()).unwrap_or(u64::MAX);
-        let ahead = stamp.saturating_sub(had);
-        let behind = asked.saturating_sub(stamp.saturating_add(resolution));
+        let ahead = stamp.saturating_sub(received_at);
+        let behind = sent_at.saturating_sub(stamp.saturating_add(resolution));
         let ms = |ms: u64| i64::try_from(ms).unwrap_or(i64::MAX);
         self.ahead_ms
             .store(ms(ahead) - ms(behind), Ordering::Relaxed);
     }
 
     /// Returns the absolute skew that was measured at the last response.
-    pub fn apart(&self) -> Duration {
+    pub fn magnitude(&self) -> Duration {
         Duration::from_millis(self.ahead_ms.load(Ordering::Relaxed).unsigned_abs())
     }
 
@@ -64,32 +64,32 @@ mod tests {
     const EXACT: Duration = Duration::ZERO;
 
     #[test]
-    fn a_stamp_made_during_the_call_is_no_skew() {
-        let skew = ClockSkew::of("redis");
+    fn a_timestamp_within_the_call_does_not_count_as_skew() {
+        let skew = ClockSkew::new("redis");
         for stamp in [10_000, 10_900, 11_000] {
             skew.observe(10_000, 11_000, stamp, EXACT);
-            assert_eq!(skew.apart(), Duration::ZERO);
+            assert_eq!(skew.magnitude(), Duration::ZERO);
         }
     }
 
     #[test]
-    fn a_whole_second_is_no_skew_within_itself() {
-        let skew = ClockSkew::of("sqs");
+    fn rounding_to_seconds_does_not_count_as_skew() {
+        let skew = ClockSkew::new("sqs");
         skew.observe(10_999, 11_005, 10_000, SECOND);
-        assert_eq!(skew.apart(), Duration::ZERO);
+        assert_eq!(skew.magnitude(), Duration::ZERO);
         skew.observe(12_500, 12_505, 10_000, SECOND);
         assert_eq!(
-            (skew.apart(), skew.ahead_seconds()),
+            (skew.magnitude(), skew.ahead_seconds()),
             (Duration::from_millis(1500), -1.5)
         );
     }
 
     #[test]
-    fn a_clock_that_is_ahead_is_told_from_one_that_is_behind() {
-        let skew = ClockSkew::of("redis");
+    fn a_fast_clock_is_distinguished_from_a_slow_one() {
+        let skew = ClockSkew::new("redis");
         skew.observe(10_000, 10_010, 13_010, EXACT);
-        assert_eq!((skew.apart(), skew.ahead_seconds()), (3 * SECOND, 3.0));
+        assert_eq!((skew.magnitude(), skew.ahead_seconds()), (3 * SECOND, 3.0));
         skew.observe(10_000, 10_010, 7_000, EXACT);
-        assert_eq!((skew.apart(), skew.ahead_seconds()), (3 * SECOND, -3.0));
+        assert_eq!((skew.magnitude(), skew.ahead_seconds()), (3 * SECOND, -3.0));
     }
 }

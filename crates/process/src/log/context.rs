@@ -34,9 +34,9 @@ impl LogContext {
 
     /// Wraps a closure so that it keeps the calling task's context when it runs on another thread.
     pub fn followed<T>(work: impl FnOnce() -> T) -> impl FnOnce() -> T {
-        let about = Self::current();
-        move || match about {
-            Some(about) => ABOUT.sync_scope(about, work),
+        let context = Self::current();
+        move || match context {
+            Some(context) => ABOUT.sync_scope(context, work),
             None => work(),
         }
     }
@@ -48,12 +48,12 @@ impl LogContext {
 
     /// Returns the id of the current task's delivery.
     pub fn current_delivery() -> Option<Uuid> {
-        ABOUT.try_with(|about| about.delivery).ok()
+        ABOUT.try_with(|context| context.delivery).ok()
     }
 
     /// Returns the sender of the current task's delivery.
     pub fn current_sender() -> Option<IpAddr> {
-        ABOUT.try_with(|about| about.sender).ok()?
+        ABOUT.try_with(|context| context.sender).ok()?
     }
 
     /// Returns the context as pairs of log field name and value.

@@ -38,7 +38,7 @@ where
         format.format_event(context, Writer::new(&mut line), event)?;
         let line = escape_controls(line.trim_end());
         match LogContext::current() {
-            Some(about) => writeln!(to, "{line} {about}"),
+            Some(log_context) => writeln!(to, "{line} {log_context}"),
             None => writeln!(to, "{line}"),
         }
     }
@@ -60,16 +60,18 @@ where
         mut to: Writer<'_>,
         event: &Event<'_>,
     ) -> fmt::Result {
-        let about = LogContext::current().map(|about| about.fields());
-        let about = about.into_iter().flatten();
-        let mut fields: Map<_, Value> = about
+        let log_context = LogContext::current().map(|log_context| log_context.fields());
+        let log_context = log_context.into_iter().flatten();
+        let mut fields: Map<_, Value> = log_context
             .map(|(name, value)| (name.to_owned(), value.into()))
             .collect();
         for span in context.event_scope().into_iter().flat_map(Scope::from_root) {
             let extensions = span.extensions();
-            let own = extensions.get::<FormattedFields<N>>();
-            let own = own.and_then(|own| serde_json::from_str::<Map<_, _>>(&own.fields).ok());
-            fields.extend(own.into_iter().flatten());
+            let span_fields = extensions.get::<FormattedFields<N>>();
+            let span_fields = span_fields.and_then(|span_fields| {
+                serde_json::from_str::<Map<_, _>>(&span_fields.fields).ok()
+            });
+            fields.extend(span_fields.into_iter().flatten());
         }
         event.record(&mut FieldVisitor(&mut fields));
         let mut timestamp = String::new();
@@ -166,20 +168,20 @@ mod tests {
     async fn line(log: impl FnOnce(CapturedLog) -> Dispatch) -> String {
         let lines = CapturedLog::default();
         let _log = tracing::dispatcher::set_default(&log(lines.clone()));
-        let about = LogContext {
+        let context = LogContext {
             sender: None,
             tenant: Name::new("acme").unwrap(),
             source: Name::new("gh").unwrap(),
             delivery: DELIVERY,
         };
         let work = async { tracing::warn!(count = 2, key = "a\"b", "rejected") };
-        about.during(work).await;
+        context.during(work).await;
         let line = lines.0.lock().unwrap().clone();
         String::from_utf8(line).unwrap()
     }
 
     #[tokio::test]
-    async fn a_deliverys_names_stand_among_the_fields_of_each_line() {
+    async fn delivery_identifiers_are_fields_of_each_line() {
         let line = line(|to| {
             let log = tracing_subscriber::fmt().json().event_format(JsonFormat);
             log.with_writer(move || to.clone()).finish().into()
@@ -197,7 +199,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn for_people_a_deliverys_names_end_the_line() {
+    async fn the_text_format_ends_a_line_with_the_delivery_identifiers() {
         let line = line(|to| {
             let log = tracing_subscriber::fmt().with_ansi(false);
             let log = log

@@ -47,8 +47,8 @@ fn plugin(name: &str) -> Vec<u8> {
     Guest::new(ACCEPT).manifest(&manifest).wasm()
 }
 
-fn preset(name: &str, of: &str) -> Vec<u8> {
-    format!(r#"{{"v":1,"name":"{name}","version":"own","of":"{of}","options":{{}}}}"#).into()
+fn preset(name: &str, base: &str) -> Vec<u8> {
+    format!(r#"{{"v":1,"name":"{name}","version":"own","of":"{base}","options":{{}}}}"#).into()
 }
 
 fn version<'a>(registry: &'a Registry, name: &str) -> Option<&'a str> {
@@ -56,7 +56,7 @@ fn version<'a>(registry: &'a Registry, name: &str) -> Option<&'a str> {
 }
 
 #[test]
-fn of_the_shipped_only_what_is_wanted_is_compiled_and_only_once() {
+fn shipped_providers_are_compiled_on_demand_and_only_once() {
     let registry = load(&[], &["whatsapp", "instagram", "no-such", "../meta"]);
     let names: Vec<_> = registry.names().collect();
     assert_eq!(names, ["instagram", "meta", "whatsapp"]);
@@ -67,7 +67,7 @@ fn of_the_shipped_only_what_is_wanted_is_compiled_and_only_once() {
 }
 
 #[test]
-fn a_file_goes_before_the_shipped_provider_that_its_manifest_names() {
+fn a_file_overrides_the_shipped_provider_named_in_its_manifest() {
     let files = [
         ("a.WASM", &plugin("stripe")[..]),
         ("b.Json", &preset("github", "stripe")),
@@ -88,26 +88,26 @@ fn a_file_goes_before_the_shipped_provider_that_its_manifest_names() {
 fn a_copy_of_a_shipped_provider_replaces_nothing() {
     let copy = shipped::find("meta").unwrap().bytes();
     let registry = load(&[("meta.wasm", copy)], &["meta"]);
-    assert!(registry.file("meta").is_some() && registry.refused.is_empty());
+    assert!(registry.file("meta").is_some() && registry.rejected.is_empty());
     assert_eq!(registry.instead_of_shipped("meta"), None);
 }
 
 #[test]
-fn a_preset_stands_on_a_shipped_provider_also_on_that_of_its_own_name() {
+fn a_preset_can_extend_a_shipped_provider_even_of_the_same_name() {
     let with_mark = ["\u{feff}".as_bytes(), &preset("acme", "instagram")].concat();
     let files = [
         ("acme.json", &with_mark[..]),
         ("whatsapp.json", &preset("whatsapp", "whatsapp")),
     ];
     let registry = load(&files, &["whatsapp"]);
-    assert!(registry.refused.is_empty(), "{:?}", registry.refused);
+    assert!(registry.rejected.is_empty(), "{:?}", registry.rejected);
     for name in ["acme", "whatsapp"] {
         assert_eq!(version(&registry, name), Some("own"), "{name}");
     }
 }
 
 #[test]
-fn a_manifest_may_have_a_byte_order_mark_and_a_preset_in_utf16_is_told_so() {
+fn a_manifest_may_have_a_byte_order_mark_and_a_utf16_preset_is_reported() {
     let manifest = concat!("\u{feff}", r#"{"v":1,"name":"marked","version":"own"}"#);
     let marked = Guest::new(ACCEPT).manifest(manifest).wasm();
     let wide: Vec<_> = preset("wide", "meta")
@@ -116,12 +116,12 @@ fn a_manifest_may_have_a_byte_order_mark_and_a_preset_in_utf16_is_told_so() {
         .collect();
     let registry = load(&[("marked.wasm", &marked), ("wide.json", &wide)], &[]);
     assert_eq!(version(&registry, "marked"), Some("own"));
-    let reason = registry.refused[0].reason.to_string();
+    let reason = registry.rejected[0].reason.to_string();
     assert!(reason.ends_with("save the file as UTF-8"), "{reason}");
 }
 
 #[test]
-fn a_preset_never_stands_on_a_shipped_provider_that_a_later_file_replaces() {
+fn a_preset_never_extends_a_shipped_provider_that_a_later_file_replaces() {
     let files = [
         ("a.json", &preset("acme", "whatsapp")[..]),
         ("z.json", &preset("whatsapp", "meta")),
@@ -132,7 +132,7 @@ fn a_preset_never_stands_on_a_shipped_provider_that_a_later_file_replaces() {
 }
 
 #[test]
-fn no_shipped_provider_serves_in_the_place_of_a_file_that_is_refused() {
+fn a_rejected_file_does_not_fall_back_to_a_shipped_provider() {
     for (file, bytes) in [
         ("meta.wasm", &b"junk"[..]),
         ("Meta.wasm", b""),
@@ -141,13 +141,13 @@ fn no_shipped_provider_serves_in_the_place_of_a_file_that_is_refused() {
     ] {
         let registry = load(&[(file, bytes)], &["meta", "whatsapp"]);
         assert_eq!(registry.names().count(), 0, "{file}");
-        let why = registry.withheld("meta");
+        let reason = registry.withheld("meta");
         assert!(
-            matches!(why, Some(UnavailableReason::File(refused)) if refused.path.ends_with(file))
+            matches!(reason, Some(UnavailableReason::File(refused)) if refused.path.ends_with(file))
         );
-        let why = registry.withheld("whatsapp");
-        let Some(UnavailableReason::Unusable(LoadError::Beneath(path))) = why else {
-            panic!("{file}: {why:?}");
+        let reason = registry.withheld("whatsapp");
+        let Some(UnavailableReason::Unusable(LoadError::BaseNotLoaded(path))) = reason else {
+            panic!("{file}: {reason:?}");
         };
         assert!(path.ends_with(file));
         assert!(registry.manifests().iter().all(|of| of.name != "meta"));
@@ -155,7 +155,7 @@ fn no_shipped_provider_serves_in_the_place_of_a_file_that_is_refused() {
 }
 
 #[test]
-fn a_pin_holds_for_a_shipped_provider_as_for_a_file() {
+fn pins_apply_to_shipped_providers_and_files() {
     let shipped = crypto::sha256(shipped::find("meta").unwrap().bytes());
     let own = plugin("meta");
     let pin = |digest| PinnedDigests::from([("meta".to_owned(), digest)]);

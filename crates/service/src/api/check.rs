@@ -45,18 +45,18 @@ pub(crate) fn plugin_problems(
         .unwrap_or_default();
     let problem = |(name, upload): (String, PluginVersion)| {
         if let Some(file) = registry.file(&name) {
-            let what = format!("{} overrides the uploaded plugin `{name}`", file.display());
+            let message = format!("{} overrides the uploaded plugin `{name}`", file.display());
             return Some(
-                Problem::warning(KeyPath::new(&["plugins", "directory"]), what)
+                Problem::warning(KeyPath::new(&["plugins", "directory"]), message)
                     .hint("remove the file, or delete the upload"),
             );
         }
         (HEXLOWER.encode(pins.get(&name)?) != upload.digest).then(|| {
-            let what = format!(
+            let message = format!(
                 "the uploaded plugin has the SHA-256 {}, so its sources respond with 503",
                 upload.digest
             );
-            Problem::error(KeyPath::new(&["plugins", "pinned", &name]), what)
+            Problem::error(KeyPath::new(&["plugins", "pinned", &name]), message)
                 .hint("pin that digest, or roll the plugin back")
         })
     };

@@ -74,7 +74,7 @@ pub(super) async fn run(api: &ApiService, gateway: &Gateway<Backends>) {
                 Err(error) => {
                     if let Some(line) = outage.failed("purge") {
                         tracing::warn!(
-                            target: target::MONITOR, tenant, %error, left_out = line.left_out,
+                            target: target::MONITOR, tenant, %error, left_out = line.suppressed,
                             "the data of a deleted tenant cannot be removed yet"
                         );
                     }

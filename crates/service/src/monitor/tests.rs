@@ -30,7 +30,7 @@ async fn rig(text: &str) -> TestMonitor {
     let mut backends = Backends::open(backend, &ProcessEnvironment, &clock, &timing)
         .await
         .unwrap();
-    let skew = Arc::new(ClockSkew::of("sqs"));
+    let skew = Arc::new(ClockSkew::new("sqs"));
     backends.skews.push(Arc::clone(&skew));
     let gateway = Gateway::new(backends, clock, Arc::new(Telemetry::default()), timing);
     let readiness = Arc::new(Readiness::default());
@@ -63,7 +63,7 @@ impl TestMonitor {
     }
 }
 
-fn fine() -> BackendFindings {
+fn healthy_findings() -> BackendFindings {
     BackendFindings {
         findings: Vec::new(),
         queue: None,
@@ -83,19 +83,19 @@ async fn a_gateway_that_never_had_its_backends_is_not_ready() {
     let monitor = rig.monitor();
     assert!(!monitor.take(&failing()));
     assert!(!rig.readiness.get());
-    assert_eq!(rig.readiness.troubles().all, ["store: no answer"]);
-    assert!(monitor.take(&fine()));
+    assert_eq!(rig.readiness.problems().all, ["store: no answer"]);
+    assert!(monitor.take(&healthy_findings()));
     assert!(rig.readiness.get());
 }
 
 #[tokio::test]
-async fn a_backend_that_fails_later_is_told_and_the_gateway_stays_ready() {
+async fn a_backend_that_fails_later_is_reported_and_the_gateway_stays_ready() {
     let rig = rig("").await;
     let monitor = rig.monitor();
-    monitor.take(&fine());
+    monitor.take(&healthy_findings());
     assert!(!monitor.take(&failing()));
     assert!(rig.readiness.get());
-    assert_eq!(rig.readiness.troubles().all, ["store: no answer"]);
+    assert_eq!(rig.readiness.problems().all, ["store: no answer"]);
 }
 
 #[tokio::test]
@@ -104,7 +104,7 @@ async fn clocks_too_far_apart_make_the_gateway_unready_until_they_agree() {
     let monitor = rig.monitor();
     for (ahead, ready) in [(9_999, true), (10_000, false), (0, true)] {
         rig.skew.observe(0, 0, ahead, Duration::ZERO);
-        monitor.take(&fine());
+        monitor.take(&healthy_findings());
         assert_eq!(rig.readiness.get(), ready, "{ahead} ms");
         let is_wrong = rig
             .gateway
@@ -117,16 +117,16 @@ async fn clocks_too_far_apart_make_the_gateway_unready_until_they_agree() {
         );
     }
     rig.skew.observe(12_500, 12_500, 0, Duration::ZERO);
-    monitor.take(&fine());
+    monitor.take(&healthy_findings());
     assert!(!rig.readiness.get());
-    let troubles = rig.readiness.troubles();
-    let told = "the clocks of this machine and of sqs are 12.5 s apart";
-    assert_eq!(troubles.all, [told]);
+    let problems = rig.readiness.problems();
+    let reported = "the clocks of this machine and of sqs are 12.5 s apart";
+    assert_eq!(problems.all, [reported]);
     assert!(rig.metric("hookgate_clock_skew_seconds{backend=\"sqs\"} -12.5"));
 }
 
 #[tokio::test]
-async fn what_the_queue_takes_at_most_is_followed_while_the_gateway_serves() {
+async fn the_queues_size_limit_is_tracked_while_the_gateway_runs() {
     let rig = rig("").await;
     let monitor = rig.monitor();
     let takes = |max_message| BackendFindings {
@@ -151,7 +151,7 @@ async fn what_the_queue_takes_at_most_is_followed_while_the_gateway_serves() {
 }
 
 #[tokio::test]
-async fn a_ttl_found_too_short_later_is_told_and_the_gateway_stays_ready() {
+async fn a_ttl_found_too_short_later_is_reported_and_the_gateway_stays_ready() {
     let rig = rig("[tenants.a.sources.s]\nplugin = \"github\"\nclaim_ttl = \"10days\"\n").await;
     let monitor = rig.monitor();
     let kept = |queue: u32, dead: u32| BackendFindings {
@@ -175,7 +175,7 @@ async fn a_ttl_found_too_short_later_is_told_and_the_gateway_stays_ready() {
     assert!(rig.metric("hookgate_claim_ttl_missing_seconds 0"));
     monitor.take(&kept(4, 14));
     assert_eq!(retained(), 20 * DAY, "those that follow it do so at once");
-    let lacks = 9 * DAY.as_secs();
-    assert!(rig.metric(&format!("hookgate_claim_ttl_missing_seconds {lacks}")));
+    let shortfall = 9 * DAY.as_secs();
+    assert!(rig.metric(&format!("hookgate_claim_ttl_missing_seconds {shortfall}")));
     assert!(rig.readiness.get());
 }

@@ -64,7 +64,7 @@ mod tests {
         at
     }
 
-    fn look(at: &tempfile::TempDir, before: &WatchedFiles) -> WatchedFiles {
+    fn scan_files(at: &tempfile::TempDir, before: &WatchedFiles) -> WatchedFiles {
         let file = at.path().join("hookgate.toml");
         let loaded = hookgate_settings::load(&file, &ProcessEnvironment).unwrap();
         snapshot(&file, &loaded.settings, before)
@@ -74,11 +74,11 @@ mod tests {
     fn new_changed_replaced_and_removed_files_are_seen_and_touched_ones_are_not() {
         let at = directory();
         let path = |name: &str| at.path().join(name);
-        let mut last = look(&at, &WatchedFiles::default());
+        let mut last = scan_files(&at, &WatchedFiles::default());
         assert_eq!(last.paths().count(), 3, "{last:?}");
-        let mut is_seen = |what: &str, expected: bool| {
-            let now = look(&at, &last);
-            assert_eq!(now != last, expected, "{what}");
+        let mut is_seen = |message: &str, expected: bool| {
+            let now = scan_files(&at, &last);
+            assert_eq!(now != last, expected, "{message}");
             last = now;
         };
         is_seen("nothing", false);
@@ -113,12 +113,12 @@ mod tests {
         }
         symlink("../v1", path("plugins/..data")).unwrap();
         symlink("..data/c.wasm", path("plugins/c.wasm")).unwrap();
-        let before = look(&at, &WatchedFiles::default());
+        let before = scan_files(&at, &WatchedFiles::default());
         assert_eq!(before.paths().count(), 4, "{before:?}");
         symlink("../v2", path("plugins/..new")).unwrap();
         fs::rename(path("plugins/..new"), path("plugins/..data")).unwrap();
-        let now = look(&at, &before);
+        let now = scan_files(&at, &before);
         assert_ne!(now, before);
-        assert_eq!(look(&at, &now), now);
+        assert_eq!(scan_files(&at, &now), now);
     }
 }

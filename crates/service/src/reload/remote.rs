@@ -23,7 +23,7 @@ use crate::consumers::ConsumerListenerConfig;
 use crate::history;
 
 /// The maximum number of problems that are reported individually. An outage causes one problem for every secret.
-const MAX_TOLD: usize = 20;
+const MAX_REPORTED: usize = 20;
 
 /// The configuration and secrets that were fetched from AWS, and the current problems with them.
 pub(super) struct AwsRefresher {
@@ -60,10 +60,12 @@ impl AwsRefresher {
     }
 
     fn save(&mut self, file: &Path, text: Option<Vec<u8>>) {
-        self.unsaved = LastGoodCopy::of(file).zip(text).and_then(|(copy, text)| {
-            let why = copy.write(&text).err()?;
-            Some((text, why))
-        });
+        self.unsaved = LastGoodCopy::for_file(file)
+            .zip(text)
+            .and_then(|(copy, text)| {
+                let reason = copy.write(&text).err()?;
+                Some((text, reason))
+            });
     }
 
     /// Returns whether the last good copy of the configuration could not be written.
@@ -94,7 +96,7 @@ impl AwsRefresher {
                 "[queue.listen]".into(),
                 found.has_errors().then(|| found.to_string()),
             ) {
-                consumers.hand_keys_to(&to.access_keys);
+                consumers.publish_keys(&to.access_keys);
             }
         }
         if settings.worker.secrets.iter().any(is_changed) {
@@ -113,7 +115,7 @@ impl AwsRefresher {
             let (control, found) = live.loaded.control(&self.fetched);
             let control = control
                 .ok_or_else(|| found.to_string())
-                .and_then(|control| api.judge(&control).map(|()| control));
+                .and_then(|control| api.validate(&control).map(|()| control));
             self.takes(
                 "[api]".into(),
                 control
@@ -146,7 +148,7 @@ impl AwsRefresher {
         let choose = |old: &Arc<Source>| {
             let (tenant, name) = old.names();
             let new = renewed.find(tenant, name).filter(|new| {
-                let error = || new.state.as_ref().err().map(|why| why.reason.clone());
+                let error = || new.state.as_ref().err().map(|reason| reason.reason.clone());
                 users.contains(&(tenant, name))
                     && (self.takes(format!("/{tenant}/{name}"), error()) || old.state.is_err())
             });
@@ -174,34 +176,36 @@ impl AwsRefresher {
 
     /// Records whether `user`, a source, destination or listener, can use its new secrets. Returns `true` if it can.
     fn takes(&mut self, user: String, error: Option<String>) -> bool {
-        let Some(why) = error else {
+        let Some(reason) = error else {
             tracing::info!(target: target::RELOAD, "{user} now uses a new secret");
             self.unusable.remove(&user);
             return true;
         };
-        let trouble = format!("{user} cannot use its new secret, and is left unchanged: {why}");
-        self.unusable.insert(user, trouble);
+        let problem = format!("{user} cannot use its new secret, and is left unchanged: {reason}");
+        self.unusable.insert(user, problem);
         false
     }
 
     /// Reports the current problems at `/readyz` and in the metrics. Logs each problem when it first appears, and logs
     /// once more when all are resolved.
-    pub(super) fn tell(&mut self, to: &Reloader) {
-        let unsaved = self.unsaved.iter().map(|(_, why)| why);
-        let own = unsaved.chain(self.unusable.values()).cloned();
-        let mut all: Vec<_> = own.chain(self.fetched.troubles(&to.file)).collect();
-        to.gateway.telemetry.refresh_troubles(all.len());
-        if let Some(more @ 1..) = all.len().checked_sub(MAX_TOLD) {
-            all.truncate(MAX_TOLD);
+    pub(super) fn report_problems(&mut self, to: &Reloader) {
+        let unsaved = self.unsaved.iter().map(|(_, reason)| reason);
+        let local_problems = unsaved.chain(self.unusable.values()).cloned();
+        let mut all: Vec<_> = local_problems
+            .chain(self.fetched.problems(&to.file))
+            .collect();
+        to.gateway.telemetry.refresh_problems(all.len());
+        if let Some(omitted @ 1..) = all.len().checked_sub(MAX_REPORTED) {
+            all.truncate(MAX_REPORTED);
             all.push(format!(
-                "{more} more secrets have problems: `hookgate check` lists all of them"
+                "{omitted} more secrets have problems: `hookgate check` lists all of them"
             ));
         }
-        let told = to.readiness.refresh_troubles();
-        for trouble in all.iter().filter(|trouble| !told.all.contains(trouble)) {
-            tracing::error!(target: target::RELOAD, "{trouble}");
+        let reported = to.readiness.refresh_problems();
+        for problem in all.iter().filter(|problem| !reported.all.contains(problem)) {
+            tracing::error!(target: target::RELOAD, "{problem}");
         }
-        if all.is_empty() && !told.all.is_empty() {
+        if all.is_empty() && !reported.all.is_empty() {
             tracing::info!(target: target::RELOAD, "all problems with the configuration and secrets from AWS are resolved");
         }
         let live = to.live.load();
@@ -210,8 +214,8 @@ impl AwsRefresher {
                 .fetched
                 .secrets
                 .is_cut_off(live.loaded.settings.secrets_for_readiness());
-        let is_grave = self.is_starting;
+        let is_severe = self.is_starting;
         to.readiness
-            .refresh_trouble(HealthProblems { all, is_grave });
+            .set_refresh_problems(HealthProblems { all, is_severe });
     }
 }

@@ -71,14 +71,14 @@ impl StoreDirectory {
         } else {
             return None;
         };
-        let what = format!(
+        let message = format!(
             "the store in {} {state}: {}",
             self.path.display(),
             self.consequence
         );
         let hint =
             "delivery continues; check the path, or restore a backup with `hookgate restore DIR`";
-        Some(Problem::warning(KeyPath::new(&[self.section]), what).hint(hint))
+        Some(Problem::warning(KeyPath::new(&[self.section]), message).hint(hint))
     }
 
     /// Returns the directory's id, which it gets now if it has none.

@@ -153,8 +153,8 @@ impl StoreGuard {
                 }
                 if pair.has_worker() {
                     let generation = recorded.generation.max(found.generation) + 1;
-                    let write =
-                        pair.within(TIMEOUT, store.set_generation(generation, found.sequence));
+                    let write = pair
+                        .with_timeout(TIMEOUT, store.set_generation(generation, found.sequence));
                     record
                         .advance(recorded, generation, Box::pin(write))
                         .await?;
@@ -244,7 +244,10 @@ async fn record(
         return Ok(());
     };
     if found.parking.queue.is_none()
-        && pair.within(TIMEOUT, store.adopt_queue(&queue.id)).await? != queue.id
+        && pair
+            .with_timeout(TIMEOUT, store.adopt_queue(&queue.id))
+            .await?
+            != queue.id
     {
         return Err(pair.error(StoreMismatch::OtherQueue));
     }
@@ -252,12 +255,12 @@ async fn record(
     let known = found.recorded().map(|recorded| recorded.id.clone());
     let id = match &found.parking.id {
         Some(id) => id.clone(),
-        None => pair.within(TIMEOUT, store.assign_id(known)).await?,
+        None => pair.with_timeout(TIMEOUT, store.assign_id(known)).await?,
     };
     let recorded = found.recorded().map_or(0, |recorded| recorded.generation);
     let generation = recorded.max(found.parking.generation) + 1;
     let sequence = found.used_sequence();
-    pair.within(TIMEOUT, store.set_generation(generation, sequence))
+    pair.with_timeout(TIMEOUT, store.set_generation(generation, sequence))
         .await?;
     let is_adopted = found.recorded().is_none();
     let is_shared = pair.parking_directory().is_none();

@@ -97,7 +97,7 @@ impl StorePair {
     }
 
     /// Returns `None` if the secrets of the parking store are unusable.
-    pub fn of(settings: &Settings, environment: &impl Environment) -> Option<Self> {
+    pub fn from_settings(settings: &Settings, environment: &impl Environment) -> Option<Self> {
         let sections = &settings.worker.sections;
         let control = settings
             .api
@@ -140,7 +140,7 @@ impl StorePair {
     ) -> Result<Option<(ParkingRecord, ParkingIdentity)>, IdentityError> {
         // The record is read first, because other processes write it last.
         let mut recorded = record.get().await?;
-        let mut found = self.within(TIMEOUT, store.identity()).await?;
+        let mut found = self.with_timeout(TIMEOUT, store.identity()).await?;
         if adopts
             && recorded.is_none()
             && let Some(id) = found.id.clone()
@@ -155,7 +155,7 @@ impl StorePair {
                 )
                 .await?;
             recorded = record.get().await?;
-            found = self.within(TIMEOUT, store.identity()).await?;
+            found = self.with_timeout(TIMEOUT, store.identity()).await?;
         }
         match (recorded, &found.id) {
             (None, _) => Ok(None),
@@ -231,7 +231,7 @@ impl StorePair {
     }
 
     /// Limits the time of a call to a shared store.
-    pub(super) async fn within<T>(
+    pub(super) async fn with_timeout<T>(
         &self,
         limit: Duration,
         call: impl Future<Output = Result<T, ParkingError>>,
@@ -318,7 +318,7 @@ impl StorePair {
         if queue.is_none() && (self.role == Role::Worker || !loss::is_unused(directory)) {
             return Ok(None);
         }
-        let parking = self.within(TIMEOUT, store.identity()).await?;
+        let parking = self.with_timeout(TIMEOUT, store.identity()).await?;
         let mut found = StoreComparison {
             queue,
             parking,
@@ -329,7 +329,9 @@ impl StorePair {
             .mismatch()
             .map_or(scans, |kind| kind == StoreMismatch::ParkingLost)
         {
-            found.stored_sequence = self.within(SCAN_TIMEOUT, store.last_sequence()).await?;
+            found.stored_sequence = self
+                .with_timeout(SCAN_TIMEOUT, store.last_sequence())
+                .await?;
         }
         found.sequence = hookgate_embedded::last_sequence(directory).unwrap_or(0);
         Ok(Some(found))

@@ -61,14 +61,14 @@ fn single(result: Result<Vec<Result<(), HandleError>>, QueueError>) -> Result<()
     }
 }
 
-fn pulled(ReceivedMessage { handle, held, .. }: ReceivedMessage) -> Pulled {
-    let body = held.message.body_text().into_owned();
+fn pulled(ReceivedMessage { handle, stored, .. }: ReceivedMessage) -> Pulled {
+    let body = stored.message.body_text().into_owned();
     Pulled {
         event: Event::new(
-            held.message,
+            stored.message,
             body,
-            &held.sequence.to_string(),
-            held.receives,
+            &stored.sequence.to_string(),
+            stored.receives,
         ),
         receipt: handle.text(),
     }
@@ -113,7 +113,7 @@ impl<Q: Consume> Broker for LocalBroker<Q> {
     }
 
     async fn retention_period(&self) -> Option<Duration> {
-        Some(self.queues.policy().kept(self.queue))
+        Some(self.queues.policy().retention_for(self.queue))
     }
 
     fn interrupt_pulls(&self) -> bool {

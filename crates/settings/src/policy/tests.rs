@@ -4,26 +4,26 @@ use super::*;
 
 const S: Duration = Duration::from_secs(1);
 
-fn provider(says: &str) -> ProviderFacts {
-    let comma = if says.is_empty() { "" } else { "," };
-    let json = format!(r#"{{"v": 1, "name": "p", "version": "1"{comma} {says}}}"#);
-    ProviderFacts::of(&Manifest::parse(&json).unwrap())
+fn provider(manifest_fields: &str) -> ProviderFacts {
+    let comma = if manifest_fields.is_empty() { "" } else { "," };
+    let json = format!(r#"{{"v": 1, "name": "p", "version": "1"{comma} {manifest_fields}}}"#);
+    ProviderFacts::from_manifest(&Manifest::parse(&json).unwrap())
 }
 
 fn source() -> SourceSettings {
     let config = toml::from_str("tenants.acme.sources.s.plugin = 'p'").unwrap();
-    let mut problems = crate::Problems::of("hookgate.toml".as_ref());
+    let mut problems = crate::Problems::for_file("hookgate.toml".as_ref());
     let settings = crate::validate::validate(config, "".as_ref(), &mut problems);
     settings.sources[0].clone()
 }
 
-fn resolved(says: &str) -> SourcePolicy {
-    policy(&source(), &provider(says), &Timing::default())
+fn resolved(manifest_fields: &str) -> SourcePolicy {
+    policy(&source(), &provider(manifest_fields), &Timing::default())
 }
 
 /// Returns the severity and key of each problem.
-fn found(source: &SourceSettings, says: &str) -> Vec<String> {
-    let provider = provider(says);
+fn found(source: &SourceSettings, manifest_fields: &str) -> Vec<String> {
+    let provider = provider(manifest_fields);
     let timing = Timing::default();
     let policy = policy(source, &provider, &timing);
     let problems = check(source, &policy, &provider, &timing);
@@ -43,7 +43,7 @@ fn found(source: &SourceSettings, says: &str) -> Vec<String> {
 fn leases_and_take_over_are_the_protocols_examples() {
     use InFlightPolicy::{TakeOver, Wait};
     assert_eq!(Timing::default().lease_floor(), 4 * S);
-    for (who, says, lease, in_flight) in [
+    for (provider_name, manifest_fields, lease, in_flight) in [
         ("GitHub", r#""max_attempts": 1"#, 30, TakeOver),
         (
             "Slack",
@@ -72,18 +72,18 @@ fn leases_and_take_over_are_the_protocols_examples() {
             Wait,
         ),
     ] {
-        let policy = resolved(says);
+        let policy = resolved(manifest_fields);
         assert_eq!(
             (policy.lease, policy.in_flight),
             (lease * S, in_flight),
-            "{who}"
+            "{provider_name}"
         );
     }
 }
 
 #[test]
-fn answers_come_within_seven_tenths_of_the_providers_timeout() {
-    let deadline = |says| resolved(says).answer_deadline;
+fn responses_arrive_within_seven_tenths_of_the_providers_timeout() {
+    let deadline = |manifest_fields| resolved(manifest_fields).answer_deadline;
     assert_eq!(deadline(""), 5 * S);
     assert_eq!(deadline(r#""timeout_ms": 10000"#), 5 * S);
     assert_eq!(
@@ -93,9 +93,9 @@ fn answers_come_within_seven_tenths_of_the_providers_timeout() {
 }
 
 #[test]
-fn identity_follows_what_the_plugin_says() {
-    let sameness = |says| {
-        let policy = resolved(says);
+fn identity_follows_the_plugin_manifest() {
+    let sameness = |manifest_fields| {
+        let policy = resolved(manifest_fields);
         (policy.no_event_id, policy.same_id, policy.repeat)
     };
     let usual = (
@@ -138,9 +138,9 @@ fn claims_outlive_the_providers_retries() {
         (fixed.claim_ttl, fixed.claim_ttl_follows_queue),
         (day, false)
     );
-    let says = r#""retry_window_s": 3600"#;
-    assert_eq!(found(&with(3600 * S), says), ["error claim_ttl"]);
-    assert_eq!(found(&with(3601 * S), says), [""; 0]);
+    let manifest_fields = r#""retry_window_s": 3600"#;
+    assert_eq!(found(&with(3600 * S), manifest_fields), ["error claim_ttl"]);
+    assert_eq!(found(&with(3601 * S), manifest_fields), [""; 0]);
     assert_eq!(found(&with(329 * S), ""), ["error claim_ttl"]);
     assert_eq!(found(&with(330 * S), ""), [""; 0]);
 }
@@ -196,7 +196,7 @@ fn signatures_of_the_events_time_must_be_taken_as_long_as_retries_come() {
         max_age: Some(max_age),
         ..source()
     };
-    let ages = |age, says| found(&with(age), says);
+    let ages = |age, manifest_fields| found(&with(age), manifest_fields);
     let event = r#""signed_time": "event", "retry_window_s": 3600"#;
     assert_eq!(ages(3599 * S, event), ["warning max_age"]);
     assert_eq!(ages(3600 * S, event), [""; 0]);
@@ -224,10 +224,10 @@ fn signatures_of_the_events_time_must_be_taken_as_long_as_retries_come() {
 }
 
 #[test]
-fn a_retry_window_beyond_all_time_counts_as_the_longest() {
+fn a_retry_window_out_of_range_counts_as_the_longest() {
     let policy = resolved(&format!(r#""retry_window_s": {}"#, u64::MAX));
-    assert_eq!(policy.claim_ttl, LONGEST + Duration::from_secs(DAY));
-    assert_eq!(policy.content_ttl, LONGEST);
+    assert_eq!(policy.claim_ttl, MAX_DURATION + Duration::from_secs(DAY));
+    assert_eq!(policy.content_ttl, MAX_DURATION);
 }
 
 #[test]
@@ -245,7 +245,7 @@ fn a_signed_time_is_noticed_in_any_unit_and_in_a_tokens_claims() {
     ] {
         let manifest = Manifest::parse(&format!(r#"{{"v":1,"name":"a","version":"1",{fact}}}"#));
         assert_eq!(
-            ProviderFacts::of(&manifest.unwrap()).signs_time,
+            ProviderFacts::from_manifest(&manifest.unwrap()).signs_time,
             signs_time,
             "{fact}"
         );

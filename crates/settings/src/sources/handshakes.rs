@@ -22,8 +22,8 @@ pub(super) fn check(
     }
     let sets = |name: &str| source.options.contains_key(name);
     let value = |name: &str| options.get(name).map_or("", String::as_str);
-    let mut warn = |option: &str, what: &str, hint: &str| {
-        problems.push(Problem::warning(path.then("options").then(option), what).hint(hint));
+    let mut warn = |option: &str, message: &str, hint: &str| {
+        problems.push(Problem::warning(path.then("options").then(option), message).hint(hint));
     };
     let challenge = value("challenge");
     let conditions = value("challenge_if");

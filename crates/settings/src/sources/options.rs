@@ -16,7 +16,7 @@ use crate::problem::{KeyPath, Problem, Severity, nearest};
 use crate::settings::SourceSettings;
 
 /// Reports required options that the source does not set.
-pub(super) fn missing_ones(
+pub(super) fn missing_options(
     source: &SourceSettings,
     manifest: &Manifest,
     path: &KeyPath,
@@ -32,7 +32,7 @@ pub(super) fn missing_ones(
 }
 
 /// Reports options that the manifest does not declare.
-pub(super) fn unknown_ones(
+pub(super) fn unknown_options(
     source: &SourceSettings,
     manifest: &Manifest,
     path: &KeyPath,
@@ -43,8 +43,8 @@ pub(super) fn unknown_ones(
         .keys()
         .filter(move |name| !known().any(|k| k == *name));
     unknown.map(move |name| {
-        let what = format!("the plugin `{}` has no option of that name", manifest.name);
-        let problem = Problem::warning(path.then("options").then(name), what);
+        let message = format!("the plugin `{}` has no option of that name", manifest.name);
+        let problem = Problem::warning(path.then("options").then(name), message);
         problem.hint(if name == "ordering_key" {
             "set `ordering_key` on the source itself, not among its options".to_owned()
         } else if manifest.options.is_empty() {
@@ -56,7 +56,7 @@ pub(super) fn unknown_ones(
 }
 
 /// Reports option values that do not match their grammar.
-pub(super) fn bad_ones(
+pub(super) fn invalid_options(
     options: &BTreeMap<String, String>,
     manifest: &Manifest,
     policy: &SourcePolicy,
@@ -72,21 +72,21 @@ pub(super) fn bad_ones(
         let path = path.then("options").then(&option.name);
         let is_list = matches!(option.grammar, Grammar::List { .. });
         if option.required && (value.is_empty() || is_list && value.trim().is_empty()) {
-            let what = format!(
+            let message = format!(
                 "this option is empty, but the plugin `{}` requires a value",
                 manifest.name
             );
-            return Some(Problem::error(path, what).hint(option.description.as_str()));
+            return Some(Problem::error(path, message).hint(option.description.as_str()));
         }
         let wrong = option.grammar.check(value).err()?;
-        let hint = match &wrong.near {
-            Some((given, called, known)) => {
-                nearest(given, called, known.iter().map(String::as_str))
+        let hint = match &wrong.suggestion {
+            Some((configured, called, known)) => {
+                nearest(configured, called, known.iter().map(String::as_str))
             }
             None => option.description.clone(),
         };
         let is_needed = option.required || option.essential || (option.name == "id" && needs_id);
-        let problem = if is_needed && !option.grammar.has_sound_alternative(value) {
+        let problem = if is_needed && !option.grammar.has_valid_alternative(value) {
             Problem::error(path, wrong.to_string())
         } else {
             Problem::warning(path, wrong.to_string())
@@ -98,40 +98,40 @@ pub(super) fn bad_ones(
 
 /// Runs a sample delivery through the plugin. This detects inconsistent options, with which genuine deliveries would be
 /// rejected permanently.
-pub(super) fn try_out(
+pub(super) fn run_trial(
     source: &SourceSettings,
     ready: &ReadySource,
     path: &KeyPath,
     trials: &mut PassedTrials,
 ) -> Option<Problem> {
     if has_unapproved_key_set(source, ready) {
-        let what = "keys may not be fetched from this URL";
+        let message = "keys may not be fetched from this URL";
         let hint = "the URL must be allowed by both the source's `key_hosts` and those of the plugin or preset";
-        return Some(Problem::error(path.then("options").then("jwks"), what).hint(hint));
+        return Some(Problem::error(path.then("options").then("jwks"), message).hint(hint));
     }
     match trials.run(source, ready) {
-        TrialResult::Fits | TrialResult::Unknown => None,
-        TrialResult::Misconfigured(what) => {
-            Some(misconfigured(&what, ready.plugin.manifest(), path))
+        TrialResult::Passed | TrialResult::Unknown => None,
+        TrialResult::Misconfigured(message) => {
+            Some(misconfigured(&message, ready.plugin.manifest(), path))
         }
-        TrialResult::Refused(reason) => {
-            let what = format!(
+        TrialResult::Rejected(reason) => {
+            let message = format!(
                 "the plugin rejects its own sample, signed with this source's secrets: {reason}"
             );
             let hint = "`hookgate send` repeats this test; genuine deliveries may be rejected for the same reason";
-            Some(Problem::warning(path.clone(), what).hint(hint))
+            Some(Problem::warning(path.clone(), message).hint(hint))
         }
         TrialResult::Handshake(option) => {
-            let what = "a sample event, signed or unsigned, is mistaken for a handshake: such events get 200 and are lost";
+            let message = "a sample event, signed or unsigned, is mistaken for a handshake: such events get 200 and are lost";
             let hint = "add a condition to `challenge_if` that only the handshake meets, such as `method=GET`, \
                 `json:/type=ping`, or `body=` for an empty body";
-            Some(Problem::warning(path.then("options").then(option), what).hint(hint))
+            Some(Problem::warning(path.then("options").then(option), message).hint(hint))
         }
         TrialResult::Failed(fault) => {
-            let what = format!("the plugin's sample would get 500: {fault}");
+            let message = format!("the plugin's sample would get 500: {fault}");
             let hint = "genuine deliveries may fail in the same way: check the source's settings and the limits in \
                 `[plugins]`";
-            Some(Problem::warning(path.clone(), what).hint(hint))
+            Some(Problem::warning(path.clone(), message).hint(hint))
         }
     }
 }
@@ -143,27 +143,27 @@ fn has_unapproved_key_set(source: &SourceSettings, ready: &ReadySource) -> bool 
         // Commands that fetch no keys have no `remote`, even if hosts are approved.
         None => !source.key_hosts.is_empty(),
     };
-    let given = |name: &str| {
+    let configured = |name: &str| {
         ready
             .setup
             .options
             .get(name)
             .filter(|text| !text.is_empty())
     };
-    let url = given("algorithms").and(given("jwks"));
+    let url = configured("algorithms").and(configured("jwks"));
     url.is_some_and(|url| url.starts_with("http") && !is_approved(url))
 }
 
 /// Converts a plugin's configuration error into a problem. The message usually starts with the name of the invalid key.
 fn misconfigured(words: &str, manifest: &Manifest, path: &KeyPath) -> Problem {
-    let (key, what) = words.split_once(' ').unwrap_or((words, "is invalid"));
+    let (key, message) = words.split_once(' ').unwrap_or((words, "is invalid"));
     let options = path.then("options");
     if manifest.options.iter().any(|option| option.name == key) {
-        Problem::error(options.then(key), format!("this option {what}"))
+        Problem::error(options.then(key), format!("this option {message}"))
     } else if key == "public_url" {
-        Problem::error(path.then(key), format!("this key {what}"))
+        Problem::error(path.then(key), format!("this key {message}"))
     } else {
-        Problem::error(options, format!("{key} {what}"))
+        Problem::error(options, format!("{key} {message}"))
     }
 }
 

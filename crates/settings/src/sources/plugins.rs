@@ -20,7 +20,7 @@ pub trait PluginCatalog {
     fn names(&self) -> Vec<&str>;
 
     /// Returns the error for a source whose key at `path` names an unavailable plugin.
-    fn lacks(&self, name: &str, path: KeyPath) -> Problem {
+    fn missing_plugin_problem(&self, name: &str, path: KeyPath) -> Problem {
         no_plugin(name, path).hint(nearest(name, "plugins", self.names()))
     }
 }
@@ -41,7 +41,7 @@ impl PluginCatalog for Registry {
         names.into_iter().collect()
     }
 
-    fn lacks(&self, name: &str, path: KeyPath) -> Problem {
+    fn missing_plugin_problem(&self, name: &str, path: KeyPath) -> Problem {
         if shipped::find(name).is_some() {
             return Problem::error(path, withheld(name, self.withheld(name)));
         }
@@ -51,7 +51,7 @@ impl PluginCatalog for Registry {
                 "`hookgate providers` lists the names; put your own plugins in `plugins.directory`"
                     .into();
         }
-        if !self.refused.is_empty() {
+        if !self.rejected.is_empty() {
             hint += "\nthe plugin may be in a file that failed to load: see the warnings for `plugins.directory`";
         }
         no_plugin(name, path).hint(hint)
@@ -59,8 +59,8 @@ impl PluginCatalog for Registry {
 }
 
 /// Returns one line that explains why a built-in provider is unavailable and how to fix it.
-fn withheld(name: &str, why: Option<UnavailableReason<'_>>) -> String {
-    match why {
+fn withheld(name: &str, cause: Option<UnavailableReason<'_>>) -> String {
+    match cause {
         Some(UnavailableReason::File(refused)) => {
             let file = refused.path.display();
             let reason = refused.reason.to_string();
@@ -69,8 +69,8 @@ fn withheld(name: &str, why: Option<UnavailableReason<'_>>) -> String {
                 "{file} overrides the built-in `{name}`, but failed to load ({reason}): fix or remove the file"
             )
         }
-        Some(UnavailableReason::Unusable(LoadError::Preset(misfit))) => format!(
-            "the built-in preset `{name}` is incompatible with the file that overrides its plugin ({misfit}): \
+        Some(UnavailableReason::Unusable(LoadError::Preset(error))) => format!(
+            "the built-in preset `{name}` is incompatible with the file that overrides its plugin ({error}): \
              update or remove that file"
         ),
         Some(UnavailableReason::Unusable(reason)) => {
@@ -121,16 +121,19 @@ fn replaced(registry: &Registry) -> Vec<Problem> {
         .filter_map(|name| registry.instead_of_shipped(name));
     let mut files = files.map(|file| file.display().to_string());
     let named: Vec<_> = files.by_ref().take(NAMED).collect();
-    let more = match files.count() {
+    let extra = match files.count() {
         _ if named.is_empty() => return Vec::new(),
         0 => String::new(),
-        more => format!(", and {more} more"),
+        extra => format!(", and {extra} more"),
     };
-    let what = format!(
-        "these files override built-in providers: {}{more}",
+    let message = format!(
+        "these files override built-in providers: {}{extra}",
         named.join(", ")
     );
-    vec![Problem::note(KeyPath::new(&["plugins", "directory"]), what)]
+    vec![Problem::note(
+        KeyPath::new(&["plugins", "directory"]),
+        message,
+    )]
 }
 
 fn plugin_problems(directory: &Path, registry: Result<&Registry, &std::io::Error>) -> Vec<Problem> {
@@ -138,17 +141,17 @@ fn plugin_problems(directory: &Path, registry: Result<&Registry, &std::io::Error
     let registry = match registry {
         Ok(registry) => registry,
         Err(error) => {
-            let what = format!(
+            let message = format!(
                 "cannot read the directory {}: {}",
                 directory.display(),
                 io_reason(error)
             );
-            return vec![Problem::error(path, what).hint(file_hint(error))];
+            return vec![Problem::error(path, message).hint(file_hint(error))];
         }
     };
     // A rejected file is only a warning here. Each source that uses it reports an error.
     let refused = registry
-        .refused
+        .rejected
         .iter()
         .map(|file| Problem::warning(path.clone(), file.to_string()));
     let manifests = registry

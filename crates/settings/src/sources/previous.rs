@@ -23,7 +23,9 @@ pub struct PreviousSources<'a> {
 impl<'a> PreviousSources<'a> {
     /// Indexes the sources. Those of the management API are ignored.
     pub fn new(settings: &'a [SourceSettings], tenants: &Tenants) -> Self {
-        let by_name = settings.iter().map(|own| ((&own.tenant, &own.name), own));
+        let by_name = settings
+            .iter()
+            .map(|source| ((&source.tenant, &source.name), source));
         Self {
             settings: by_name.collect(),
             tenants: tenants.of_file(),

@@ -67,8 +67,8 @@ pub(super) fn unreadable(
         .iter()
         .flat_map(|(name, refs)| refs.iter().map(move |at| (name, at)));
     all.filter_map(move |(name, at)| {
-        let what = at.read(environment).err()?;
-        Some(Problem::error(path.then("secrets").then(name), what))
+        let message = at.read(environment).err()?;
+        Some(Problem::error(path.then("secrets").then(name), message))
     })
 }
 
@@ -97,8 +97,8 @@ pub(super) fn read(
             let path = path.then("secrets").then(name);
             let mut value = match at.read(environment) {
                 Ok(value) => value,
-                Err(what) => {
-                    problems.push(Problem::error(path, what));
+                Err(message) => {
+                    problems.push(Problem::error(path, message));
                     continue;
                 }
             };
@@ -111,13 +111,18 @@ pub(super) fn read(
             {
                 (added, value) = (Ok(()), whole);
             }
-            match (added, lacks_key(at, &value, form).or(oddity(&value, form))) {
-                (Err(error), odd) => problems.push(Problem::error(path, no_key(at, error, odd))),
+            match (
+                added,
+                lacks_key(at, &value, form).or(secret_warning(&value, form)),
+            ) {
+                (Err(error), warning) => {
+                    problems.push(Problem::error(path, no_key(at, error, warning)));
+                }
                 // A PEM or JWK document that was parsed successfully needs no warning about stray characters.
-                (Ok(()), Some(odd)) if !is_document(form) => {
-                    let what = format!("{at} looks wrong: {}", odd.what);
-                    problems.push(Problem::warning(path, &what).hint(odd.hint));
-                    oddities.push(what);
+                (Ok(()), Some(warning)) if !is_document(form) => {
+                    let message = format!("{at} looks wrong: {}", warning.message);
+                    problems.push(Problem::warning(path, &message).hint(warning.hint));
+                    oddities.push(message);
                 }
                 (Ok(()), _) => {}
             }
@@ -167,7 +172,7 @@ fn add(
 /// A likely mistake in a secret's value, and a hint for fixing it.
 #[derive(Clone, Copy)]
 struct SecretWarning {
-    what: &'static str,
+    message: &'static str,
     hint: &'static str,
 }
 
@@ -175,18 +180,19 @@ fn is_document(form: KeyForm) -> bool {
     matches!(form, KeyForm::Pem | KeyForm::Jwk)
 }
 
-fn oddity(value: &SecretValue, form: KeyForm) -> Option<SecretWarning> {
-    let what = if is_document(form) {
+fn secret_warning(value: &SecretValue, form: KeyForm) -> Option<SecretWarning> {
+    let message = if is_document(form) {
         // Ignore whitespace around a PEM or JWK document, including its final line ending.
-        SecretValue::new(value.expose().trim_ascii().to_vec()).oddity()
+        SecretValue::new(value.expose().trim_ascii().to_vec()).lint_warning()
     } else {
-        value.oddity()
+        value.lint_warning()
     };
     let hint = "store only the secret itself, for example with `printf %s \"$SECRET\"`";
     let has_version = form != KeyForm::Whsec && value.expose().starts_with(b"v1,whsec_");
-    what.map(|what| SecretWarning { what, hint })
+    message
+        .map(|message| SecretWarning { message, hint })
         .or(has_version.then_some(SecretWarning {
-        what: "the value begins with the version `v1,`, which is treated as part of the secret",
+        message: "the value begins with the version `v1,`, which is treated as part of the secret",
         hint: "set the form \"whsec\" in `key_forms` to use the secret as the provider shows it",
     }))
 }
@@ -196,13 +202,13 @@ fn lacks_key(at: &SecretRef, value: &SecretValue, form: KeyForm) -> Option<Secre
     let is_whole = at.at_aws()?.key.is_none() && form != KeyForm::Jwk;
     let is_object = matches!(value.expose().trim_ascii(), [b'{', .., b'}']);
     (is_whole && is_object).then_some(SecretWarning {
-        what: "the value is a JSON object, and the whole object is treated as the secret",
+        message: "the value is a JSON object, and the whole object is treated as the secret",
         hint: "select one of the object's keys with NAME#key",
     })
 }
 
-fn no_key(at: &SecretRef, error: KeyError, odd: Option<SecretWarning>) -> String {
-    let (hint, odd) = match error {
+fn no_key(at: &SecretRef, error: KeyError, warning: Option<SecretWarning>) -> String {
+    let (hint, warning) = match error {
         KeyError::Empty | KeyError::Blank => (
             "store the secret there, exactly as the provider shows it",
             None,
@@ -218,13 +224,13 @@ fn no_key(at: &SecretRef, error: KeyError, odd: Option<SecretWarning>) -> String
         | KeyError::NotJwk
         | KeyError::Public(_) => (
             "if the secret has a different encoding, specify it in `key_forms`",
-            odd,
+            warning,
         ),
-        KeyError::TooShort { .. } => ("generate a longer secret at the provider", odd),
+        KeyError::TooShort { .. } => ("generate a longer secret at the provider", warning),
     };
-    match odd {
-        Some(SecretWarning { what, hint }) => {
-            format!("{at} cannot be a key: {error}; {what}\nhint: {hint}")
+    match warning {
+        Some(SecretWarning { message, hint }) => {
+            format!("{at} cannot be a key: {error}; {message}\nhint: {hint}")
         }
         None => format!("{at} cannot be a key: {error}\nhint: {hint}"),
     }

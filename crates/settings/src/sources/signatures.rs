@@ -11,7 +11,10 @@ use crate::policy::ProviderFacts;
 use crate::problem::{KeyPath, Problem};
 
 /// Finds the places that the `token` option names.
-pub(super) fn kept(manifest: &Manifest, options: &BTreeMap<String, String>) -> KeptSignatures {
+pub(super) fn kept_signatures(
+    manifest: &Manifest,
+    options: &BTreeMap<String, String>,
+) -> KeptSignatures {
     let token = options.get("token").map_or("", String::as_str);
     let option = manifest
         .options
@@ -22,7 +25,7 @@ pub(super) fn kept(manifest: &Manifest, options: &BTreeMap<String, String>) -> K
         .flat_map(|option| option.grammar.headers(token));
     let parameters = token
         .split('|')
-        .filter_map(|place| place.strip_prefix("query:"));
+        .filter_map(|location| location.strip_prefix("query:"));
     KeptSignatures {
         token_headers: headers.filter_map(|name| name.parse().ok()).collect(),
         token_parameters: parameters.map(str::to_owned).collect(),
@@ -48,10 +51,10 @@ pub(super) fn check(
     let has_timestamp = if declares("timestamp") {
         is_set("timestamp") || declares("algorithms")
     } else {
-        ProviderFacts::of(manifest).signs_time()
+        ProviderFacts::from_manifest(manifest).signs_time()
     };
     let verify_ours = "remove this key, and make the application verify the signature of the destination's `secrets`";
-    let (what, hint) = if is_token_only {
+    let (message, hint) = if is_token_only {
         (
             "this source is authenticated by a token, which is never kept",
             verify_ours,
@@ -80,5 +83,5 @@ pub(super) fn check(
     } else {
         return None;
     };
-    Some(Problem::warning(source.then("keep_signature"), what).hint(hint))
+    Some(Problem::warning(source.then("keep_signature"), message).hint(hint))
 }

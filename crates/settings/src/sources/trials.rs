@@ -29,12 +29,12 @@ struct TrialInputs {
 impl PassedTrials {
     /// Runs the sample, unless it has already passed with equivalent settings.
     pub(super) fn run(&mut self, source: &SourceSettings, ready: &ReadySource) -> TrialResult {
-        let inputs = TrialInputs::of(source, ready);
+        let inputs = TrialInputs::new(source, ready);
         if inputs.as_ref().is_some_and(|it| self.0.contains(it)) {
-            return TrialResult::Fits;
+            return TrialResult::Passed;
         }
-        let result = ready.plugin.try_out(&ready.setup);
-        if result == TrialResult::Fits {
+        let result = ready.plugin.run_trial(&ready.setup);
+        if result == TrialResult::Passed {
             self.0.extend(inputs);
         }
         result
@@ -43,7 +43,7 @@ impl PassedTrials {
 
 impl TrialInputs {
     /// Returns `None` if the result may depend on anything else, such as a token, a public key or a URL.
-    fn of(source: &SourceSettings, ready: &ReadySource) -> Option<Self> {
+    fn new(source: &SourceSettings, ready: &ReadySource) -> Option<Self> {
         let setup = &ready.setup;
         let specs = &ready.plugin.manifest().secrets;
         let has_only_macs = specs.iter().all(|spec| {

@@ -3,15 +3,19 @@
 use super::*;
 
 #[test]
-fn what_is_not_durable_or_not_used_is_told() {
-    insta::assert_snapshot!(World::of("[store]\nkind = \"memory\"\npath = \"data\"\n").report());
-    insta::assert_snapshot!(World::of("[queue]\nkind = \"memory\"\npath = \"data\"\n").report());
-    insta::assert_snapshot!(World::of("[queue]\npath = \"data\"\n").report());
+fn non_durable_or_unused_backend_settings_are_reported() {
+    insta::assert_snapshot!(
+        World::with_config("[store]\nkind = \"memory\"\npath = \"data\"\n").report()
+    );
+    insta::assert_snapshot!(
+        World::with_config("[queue]\nkind = \"memory\"\npath = \"data\"\n").report()
+    );
+    insta::assert_snapshot!(World::with_config("[queue]\npath = \"data\"\n").report());
 }
 
 #[test]
-fn what_aws_could_not_use_is_told() {
-    let report = |text: &str| World::of(text).report();
+fn invalid_aws_settings_are_reported() {
+    let report = |text: &str| World::with_config(text).report();
     let kinds = "[store]\nkind = \"dynamodb\"\n[queue]\nkind = \"sqs\"\n";
     insta::assert_snapshot!(report(kinds));
     insta::assert_snapshot!(report(&format!(
@@ -30,9 +34,9 @@ fn more_messages_than_sqs_looks_through_are_warned_of() {
              pressure.high_water = {high_water}\n"
         )
     };
-    insta::assert_snapshot!(World::of(&text("sqs", 120_001)).report());
+    insta::assert_snapshot!(World::with_config(&text("sqs", 120_001)).report());
     for fine in [text("sqs", 120_000), text("embedded", 500_000)] {
-        let report = World::of(&fine).report();
+        let report = World::with_config(&fine).report();
         assert!(!report.contains("high_water"), "{report}");
     }
 }
@@ -41,7 +45,7 @@ fn more_messages_than_sqs_looks_through_are_warned_of() {
 fn the_queues_url_names_the_region() {
     let text = "[store]\nkind = \"dynamodb\"\ndynamodb.table = \"claims\"\n[queue]\nkind = \"sqs\"\n\
                 sqs.url = \"https://sqs.eu-west-1.amazonaws.com/1/events.fifo\"\n";
-    let settings = World::of(text).load().unwrap().settings;
+    let settings = World::with_config(text).load().unwrap().settings;
     let QueueSettings::Sqs(sqs) = settings.backend.queue else {
         panic!("{:?}", settings.backend.queue)
     };
@@ -54,22 +58,22 @@ fn the_queues_url_names_the_region() {
 }
 
 #[test]
-fn a_fixed_ttl_that_does_not_outlive_the_queues_messages_is_refused_with_the_numbers() {
+fn a_fixed_ttl_that_does_not_outlive_the_queues_messages_is_rejected_with_the_numbers() {
     let text = "[store]\nclaim_ttl = \"5days\"\n\
                 [tenants.a.sources.longer]\nplugin = \"github\"\nclaim_ttl = \"20days\"\n\
                 [tenants.a.sources.auto]\nplugin = \"github\"\nclaim_ttl = \"auto\"\n";
-    let loaded = World::of(text).load().unwrap();
+    let loaded = World::with_config(text).load().unwrap();
     let day = Duration::from_hours(24);
     let kept = |queue, dead_letters: Option<u32>| Retention {
         queue: queue * day,
         dead_letters: dead_letters.map(|days| days * day),
     };
-    let (problems, lacks) = loaded.outlives(kept(4, Some(14)));
+    let (problems, shortfall) = loaded.outlives(kept(4, Some(14)));
     insta::assert_snapshot!(problems);
-    assert_eq!(lacks, 14 * day);
-    let (problems, lacks) = loaded.outlives(kept(4, None));
+    assert_eq!(shortfall, 14 * day);
+    let (problems, shortfall) = loaded.outlives(kept(4, None));
     insta::assert_snapshot!(problems);
-    assert_eq!(lacks, Duration::from_secs(1), "as long is not longer");
+    assert_eq!(shortfall, Duration::from_secs(1), "as long is not longer");
     assert!(!loaded.outlives(kept(3, None)).0.has_errors());
 }
 
@@ -78,7 +82,7 @@ fn the_stores_claim_ttl_holds_where_a_source_has_none() {
     let text = "[store]\nclaim_ttl = \"2days\"\n\
                 [tenants.a.sources.store]\nplugin = \"github\"\n\
                 [tenants.a.sources.auto]\nplugin = \"github\"\nclaim_ttl = \"auto\"\n";
-    let tenants = World::of(text).tenants();
+    let tenants = World::with_config(text).tenants();
     let days = |source: &str| {
         tenants
             .find("a", source)
@@ -93,10 +97,10 @@ fn the_stores_claim_ttl_holds_where_a_source_has_none() {
 }
 
 #[test]
-fn consumers_are_listened_for_with_keys_alone() {
+fn the_consumer_listener_requires_access_keys() {
     let text = "[queue.listen]\naddress = \"127.0.0.1:0\"\n[queue.listen.access_keys]\n\
                 worker = \"file:worker.key\"\nshort = \"env:SHORT\"\n";
-    let world = World::of(text)
+    let world = World::with_config(text)
         .file("worker.key", &format!("{KEY}\n"))
         .variable("SHORT", "0123456789");
     let loaded = world.load().unwrap();
@@ -112,7 +116,7 @@ fn consumers_are_listened_for_with_keys_alone() {
 }
 
 #[test]
-fn what_no_consumer_could_use_is_refused() {
+fn unusable_consumer_settings_are_rejected() {
     for (text, expected) in [
         ("[queue.listen]\n", "no consumer could connect"),
         (
@@ -144,7 +148,7 @@ fn what_no_consumer_could_use_is_refused() {
             "not between 1 second and 12 hours",
         ),
     ] {
-        let problems = World::of(text).load().unwrap_err().to_string();
+        let problems = World::with_config(text).load().unwrap_err().to_string();
         assert!(problems.contains(expected), "{text}: {problems}");
     }
 }
@@ -160,5 +164,5 @@ fn mistakes_in_limits_and_separate_queues_are_reported() {
         queue("events.fifo"),
         queue("own")
     );
-    insta::assert_snapshot!(World::of(&text).report());
+    insta::assert_snapshot!(World::with_config(&text).report());
 }

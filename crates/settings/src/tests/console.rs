@@ -15,7 +15,7 @@ const VALID: &str = "
 
 #[test]
 fn blanks_and_a_trailing_slash_are_removed() {
-    let world = World::of(VALID);
+    let world = World::with_config(VALID);
     assert!(!world.report().contains("api."), "{}", world.report());
     let api = world.load().unwrap().settings.api.unwrap();
     assert_eq!(api.console_url.unwrap(), "https://webhooks.example.com");
@@ -76,7 +76,7 @@ fn each_mistake_is_named() {
         ),
         ("[history]", "", false, "the console cannot show events"),
     ] {
-        let world = World::of(&VALID.replace(valid, mistake));
+        let world = World::with_config(&VALID.replace(valid, mistake));
         assert!(
             world.report().contains(expected),
             "{mistake}: {}",

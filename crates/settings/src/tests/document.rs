@@ -3,17 +3,17 @@
 use super::*;
 
 #[test]
-fn an_unknown_key_is_told_with_the_nearest_one() {
+fn an_unknown_key_is_reported_with_the_nearest_one() {
     insta::assert_snapshot!(github("max_aeg = \"300s\"\n[server]\nbananas = 1").report());
 }
 
 #[test]
-fn a_bad_duration_is_told_with_examples() {
+fn a_bad_duration_is_reported_with_examples() {
     insta::assert_snapshot!(github("max_age = \"soon\"\n[server]\nmax_body = \"1 loaf\"").report());
 }
 
 #[test]
-fn a_bare_number_is_refused_with_its_unit() {
+fn a_bare_number_is_rejected_with_its_unit() {
     let world = github(
         "max_age = 300\nclaim_ttl = 1.5\n[server]\nmax_body = 1048576\nbody_timeout = \"10\"",
     );
@@ -21,18 +21,20 @@ fn a_bare_number_is_refused_with_its_unit() {
 }
 
 #[test]
-fn a_bad_name_is_told_with_the_rule() {
-    let world = World::of("[tenants.Acme.sources.\"git.hub\"]\nplugin = \"github\"\n");
+fn a_bad_name_is_reported_with_the_rule() {
+    let world = World::with_config("[tenants.Acme.sources.\"git.hub\"]\nplugin = \"github\"\n");
     insta::assert_snapshot!(world.report());
 }
 
 #[test]
-fn text_that_is_not_toml_is_told_by_line() {
-    insta::assert_snapshot!(World::of("[server]\nlisten = 127.0.0.1\n\n[admin\n").report());
+fn text_that_is_not_toml_is_reported_with_its_line() {
+    insta::assert_snapshot!(
+        World::with_config("[server]\nlisten = 127.0.0.1\n\n[admin\n").report()
+    );
 }
 
 #[test]
-fn a_missing_file_is_told_with_where_paths_start() {
+fn a_missing_file_is_reported_with_the_base_directory() {
     insta::assert_snapshot!(World::default().report());
 }
 
@@ -48,7 +50,7 @@ fn the_text_in_an_environment_variable_is_read_and_its_paths_start_at_the_workin
 }
 
 #[test]
-fn problems_of_an_environment_variable_are_told_with_its_name_and_line() {
+fn problems_of_an_environment_variable_are_reported_with_its_name_and_line() {
     let report = |name: &str, text: &'static str| {
         let world = World::default().variable("CONFIG", text);
         let problems = load(Path::new(name), &world).unwrap_err();
@@ -66,14 +68,14 @@ fn problems_of_an_environment_variable_are_told_with_its_name_and_line() {
 }
 
 #[test]
-fn a_file_that_is_not_text_is_told_by_line() {
+fn a_file_that_is_not_text_is_reported_with_its_line() {
     let mut world = World::default();
     world.files.insert(FILE, b"[server]\n# caf\xe9\n".to_vec());
     insta::assert_snapshot!(world.report());
 }
 
 #[test]
-fn all_mistakes_of_a_file_are_told_at_once() {
+fn all_mistakes_of_a_file_are_reported_at_once() {
     let text = "\
 [server]
 listen = \"localhost:8080\"
@@ -100,19 +102,19 @@ max_age = \"0s\"
 secrets = { secret = [] }
 key_forms.secret = \"hexx\"
 ";
-    insta::assert_snapshot!(World::of(text).report());
+    insta::assert_snapshot!(World::with_config(text).report());
 }
 
 #[test]
-fn a_list_is_no_table() {
+fn a_list_is_not_a_table() {
     let text = "[[server]]\n[[tenants.acme.sources.gh]]\nplugin = \"github\"\n\
                 [tenants]\nother = []\n[admin]\nlisten = [\"127.0.0.1:1\"]\n";
-    insta::assert_snapshot!(World::of(text).report());
+    insta::assert_snapshot!(World::with_config(text).report());
 }
 
 #[test]
 fn an_empty_file_gives_the_defaults() {
-    let loaded = World::of("").load().unwrap();
+    let loaded = World::with_config("").load().unwrap();
     let settings = loaded.settings;
     assert_eq!(settings.listen, "127.0.0.1:8080".parse().unwrap());
     assert_eq!(settings.admin_listen, "127.0.0.1:8081".parse().unwrap());
@@ -168,8 +170,8 @@ fn paths_start_at_the_files_directory() {
 }
 
 #[test]
-fn what_stands_twice_is_named_with_its_first_place_and_hides_nothing() {
-    insta::assert_snapshot!(World::of(
+fn a_duplicate_is_reported_with_its_first_location_and_hides_no_other_error() {
+    insta::assert_snapshot!(World::with_config(
         "server.listen = \"127.0.0.1:0\"\n[server]\nmax_body = \"1KiB\"\n[store]\npath = \"a\"\npath = \"b\"\n\
          [tenants.a.sources.s]\nplugin = \"github\"\n[tenants.a.sources.s]\nplugin = \"hmac\"\n\
          [tenants.a.sources.t]\nplugni = \"github\"\n[queue]\nkidn = \"memory\"\n"
@@ -178,7 +180,7 @@ fn what_stands_twice_is_named_with_its_first_place_and_hides_nothing() {
 }
 
 #[test]
-fn durations_beyond_all_time_are_refused() {
+fn durations_out_of_range_are_rejected() {
     let huge = format!("\"{}s\"", u64::MAX);
     let world = github(&format!(
         "max_age = {huge}\nclaim_ttl = {huge}\ncontent_ttl = {huge}\n[queue]\nwindow = {huge}\n\
@@ -192,13 +194,13 @@ fn durations_beyond_all_time_are_refused() {
 
 #[test]
 fn each_section_has_its_own_proxy_and_an_invalid_one_is_an_error() {
-    let loaded = World::of("[fetch]\nproxy = 'http://proxy.test:3128'\n")
+    let loaded = World::with_config("[fetch]\nproxy = 'http://proxy.test:3128'\n")
         .load()
         .unwrap();
     assert!(loaded.settings.fetch.proxy.is_some() && loaded.settings.secrets_at.proxy.is_none());
     for section in ["aws", "fetch"] {
         let text = format!("[{section}]\nproxy = 'socks5://u:hidden@proxy.test'\n");
-        let problems = World::of(&text).load().unwrap_err().to_string();
+        let problems = World::with_config(&text).load().unwrap_err().to_string();
         assert!(
             problems.contains(&format!("{section}.proxy")) && !problems.contains("hidden"),
             "{problems}"

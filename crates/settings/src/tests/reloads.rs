@@ -28,7 +28,7 @@ impl PluginCatalog for OnePlugin {
 }
 
 fn world(text: &str) -> World {
-    World::of(text).variable("OTHER", "a second key, long enough")
+    World::with_config(text).variable("OTHER", "a second key, long enough")
 }
 
 /// Reloads from one environment to another, and returns the names of the sources that were kept.
@@ -71,7 +71,7 @@ fn a_source_is_kept_only_with_the_same_settings_secrets_and_plugin() {
         (world(&TEXT.replace("5/s", "6/s")), ""),
         (secret("a second key, LONG enough"), "a"),
         (secret("a second key, long enough\n"), "a"),
-        (World::of(TEXT), "a"),
+        (World::with_config(TEXT), "a"),
     ] {
         assert_eq!(kept(&world(TEXT), &after, &plugin), expected);
     }

@@ -21,18 +21,21 @@ to = ["beta/app", "audit"]
 url = "https://audit.example/hooks"
 "#;
 
-/// Returns the problems of [`GOOD`] with `more` appended.
-fn report(more: &str) -> Problems {
-    read(Path::new(FILE), &World::of(&format!("{GOOD}{more}")))
-        .unwrap()
-        .problems
+/// Returns the problems of [`GOOD`] with `extra` appended.
+fn report(extra: &str) -> Problems {
+    read(
+        Path::new(FILE),
+        &World::with_config(&format!("{GOOD}{extra}")),
+    )
+    .unwrap()
+    .problems
 }
 
 #[track_caller]
-fn assert_only(more: &str, severity: Severity, parts: &[&str]) {
-    let problems = report(more);
+fn assert_only(extra: &str, severity: Severity, parts: &[&str]) {
+    let problems = report(extra);
     let severities: Vec<_> = problems.iter().map(|problem| problem.severity).collect();
-    assert_eq!(severities, [severity], "{more}: {problems}");
+    assert_eq!(severities, [severity], "{extra}: {problems}");
     assert!(
         problems.iter().all(|problem| problem.line.is_some()),
         "{problems}"
@@ -51,7 +54,7 @@ fn destinations_make_the_worker_a_consumer_of_the_embedded_queue_however_the_fil
         GOOD.to_owned(),
         format!("\u{feff}{}", GOOD.replace('\n', " \r\n")),
     ] {
-        let loaded = World::of(&text).load().unwrap();
+        let loaded = World::with_config(&text).load().unwrap();
         assert_eq!(loaded.problems.iter().count(), 0, "{}", loaded.problems);
         let policy = &loaded.settings.backend.policy;
         assert_eq!((policy.is_consumed, policy.max_receives), (true, 100));
@@ -219,16 +222,19 @@ fn a_route_for_one_type_of_a_source_without_types_is_a_warning() {
 #[test]
 fn a_source_whose_other_types_would_be_parked_is_a_warning() {
     const SKIP: &str = "[worker]\nunmatched = 'skip'\n";
-    const OWN: &str = "[[tenants.new.routes]]\ntype = 'github.push'\nto = ['audit']\n";
+    const TENANT_ROUTE: &str = "[[tenants.new.routes]]\ntype = 'github.push'\nto = ['audit']\n";
     const GLOBAL: &str = "[[routes]]\ntype = 'github.push'\nto = ['audit']\n";
     const ALERTS: &str = "[tenants.new.destinations.alerts]\nurl = 'https://new.example'\n\
         [[tenants.new.routes]]\ntype = 'hookgate.*'\nto = ['alerts']\n";
     for (sections, is_parked) in [
-        (&[OWN][..], true),
-        (&[OWN, "[[routes]]\ntype = 'github.*'\nto = []\n"], false),
-        (&[SKIP, OWN], false),
-        (&["unmatched = 'skip'\n", OWN], false),
-        (&["unmatched = 'park'\n", SKIP, OWN], true),
+        (&[TENANT_ROUTE][..], true),
+        (
+            &[TENANT_ROUTE, "[[routes]]\ntype = 'github.*'\nto = []\n"],
+            false,
+        ),
+        (&[SKIP, TENANT_ROUTE], false),
+        (&["unmatched = 'skip'\n", TENANT_ROUTE], false),
+        (&["unmatched = 'park'\n", SKIP, TENANT_ROUTE], true),
         (&[SKIP, GLOBAL], false),
         (&[SKIP, GLOBAL, ALERTS], true),
     ] {
@@ -250,7 +256,7 @@ fn a_source_whose_other_types_would_be_parked_is_a_warning() {
 
 #[test]
 fn a_tenants_destination_gets_no_events_of_other_tenants() {
-    for (more, message) in [
+    for (extra, message) in [
         (
             "[[tenants.beta.routes]]\nto = ['acme/app']",
             "belongs to the tenant `acme`",
@@ -269,7 +275,7 @@ fn a_tenants_destination_gets_no_events_of_other_tenants() {
             "matches only that tenant's events",
         ),
     ] {
-        assert_only(more, Severity::Error, &[message]);
+        assert_only(extra, Severity::Error, &[message]);
     }
     assert_eq!(
         report("[[routes]]\ntenant = 'acme'\nto = ['acme/app']")
@@ -282,7 +288,7 @@ fn a_tenants_destination_gets_no_events_of_other_tenants() {
 #[test]
 fn other_mistakes_in_the_workers_sections_name_their_key() {
     let unused = "[tenants.acme.destinations.'a b']\nurl = 'https://a.example'\n[[tenants.acme.routes]]\nto = ['a b']";
-    for (more, message) in [
+    for (extra, message) in [
         (unused, "not a valid name for a tenant's destination"),
         (
             "[tenants.acme.destinations.more]\nurl = 'https://a.example'",
@@ -310,7 +316,7 @@ fn other_mistakes_in_the_workers_sections_name_their_key() {
             "parking.database: there is no such database",
         ),
     ] {
-        assert_only(more, Severity::Error, &[message]);
+        assert_only(extra, Severity::Error, &[message]);
     }
     assert!(
         report("[queue]\nkind = 'memory'").has_error_at(&problem::KeyPath::new(&["queue", "kind"]))
@@ -319,7 +325,7 @@ fn other_mistakes_in_the_workers_sections_name_their_key() {
 
 #[test]
 fn every_secret_and_pem_file_of_a_destination_is_watched() {
-    let more = r#"
+    let extra = r#"
 secrets = ["file:1"]
 secret_headers.a = "file:2"
 oauth2 = { token_url = "https://a.example", client_id = "a", client_secret = "file:3" }
@@ -343,7 +349,10 @@ password = "file:11"
 [[tenants.acme.routes]]
 to = ["basic", "stage", "inbox"]
 "#;
-    let settings = World::of(&format!("{GOOD}{more}")).load().unwrap().settings;
+    let settings = World::with_config(&format!("{GOOD}{extra}"))
+        .load()
+        .unwrap()
+        .settings;
     let files = settings
         .reloadable_secrets()
         .map(|secret| secret.path().unwrap().to_str().unwrap());

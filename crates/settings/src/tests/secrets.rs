@@ -3,12 +3,12 @@
 use super::*;
 
 #[test]
-fn a_variable_that_is_not_set_is_told_by_name() {
+fn a_variable_that_is_not_set_is_reported_by_name() {
     insta::assert_snapshot!(secret_from("env:ABSENT").report());
 }
 
 #[test]
-fn keys_that_are_none_are_told_by_reason() {
+fn invalid_keys_are_reported_with_the_reason() {
     let source = |name: &str| {
         format!(
             "[tenants.acme.sources.{name}]\nplugin = \"github\"\n\
@@ -16,7 +16,7 @@ fn keys_that_are_none_are_told_by_reason() {
         )
     };
     let text = ["empty", "unexpanded", "short"].map(source).concat();
-    let world = World::of(&text)
+    let world = World::with_config(&text)
         .variable("empty", "")
         .variable("unexpanded", "${GITHUB_WEBHOOK_SECRET}")
         .variable("short", "hunter2");
@@ -24,22 +24,22 @@ fn keys_that_are_none_are_told_by_reason() {
 }
 
 #[test]
-fn a_secret_file_that_is_missing_is_told_with_its_path() {
+fn a_secret_file_that_is_missing_is_reported_with_its_path() {
     insta::assert_snapshot!(secret_from("file:secrets/github").report());
 }
 
 /// Returns a configuration with one source whose plugin accepts either a secret or a public key.
 fn either(lines: &str) -> World {
     let text = format!("[tenants.a.sources.s]\nplugin = \"either\"\n{lines}\n");
-    World::of(&text)
+    World::with_config(&text)
 }
 
 #[test]
-fn of_optional_secrets_one_is_needed_and_any_will_do() {
+fn any_one_of_the_optional_secrets_is_required() {
     let report = either("").report();
-    let what =
+    let message =
         "tenants.a.sources.s.secrets: the plugin `either` needs at least one of `secret`, `key`";
-    assert!(report.contains(what), "{report}");
+    assert!(report.contains(message), "{report}");
     let key = "whpk_1SiA4o9hyqTCpIqC5V9HUakiiaeACeqfZTInDBbOir4=";
     let world = either("secrets.key = [\"env:PUBLIC\"]").variable("PUBLIC", key);
     let tenants = world.tenants();
@@ -54,7 +54,7 @@ fn of_optional_secrets_one_is_needed_and_any_will_do() {
 }
 
 #[test]
-fn a_public_key_that_is_none_is_told_by_reason_and_never_shown() {
+fn a_public_key_that_is_invalid_is_reported_with_the_reason_and_never_shown() {
     let cases = [
         ("whpk_c2hvcnQ=", "the 5 bytes are not a public key"),
         (
@@ -78,7 +78,7 @@ fn a_public_key_that_is_none_is_told_by_reason_and_never_shown() {
 }
 
 #[test]
-fn a_secret_in_the_wrong_place_is_never_repeated() {
+fn a_secret_in_the_wrong_place_is_never_echoed() {
     for lines in [
         "secrets.secret = [\"KEY\"]",
         "secrets.secret = [\"file\", \"KEY\"]",
@@ -94,7 +94,7 @@ fn a_secret_in_the_wrong_place_is_never_repeated() {
     ] {
         let text =
             format!("[tenants.a.sources.s]\nplugin = \"github\"\n{lines}\n").replace("KEY", KEY);
-        let problems = World::of(&text).load().unwrap_err();
+        let problems = World::with_config(&text).load().unwrap_err();
         let shown = format!("{problems} {problems:?}");
         assert!(!shown.contains("horse"), "{shown}");
     }
@@ -130,7 +130,7 @@ fn one_newline_at_a_secret_files_end_is_dropped() {
         )
     };
     let digits = "00112233445566778899aabbccddeeff";
-    let tenants = World::of(&["none", "one", "crlf", "two"].map(source).concat())
+    let tenants = World::with_config(&["none", "one", "crlf", "two"].map(source).concat())
         .file("none", digits)
         .file("one", &format!("{digits}\n"))
         .file("crlf", &format!("{digits}\r\n"))
@@ -150,7 +150,7 @@ fn every_active_value_of_a_secret_becomes_a_key() {
         world.load().is_err(),
         "a secret without values is a mistake"
     );
-    let world = World::of(
+    let world = World::with_config(
         "[tenants.a.sources.s]\nplugin = \"github\"\nsecrets.secret = [\"env:GOOD\", \"file:old\"]\n",
     )
     .file("old", KEY);
@@ -163,7 +163,7 @@ fn every_active_value_of_a_secret_becomes_a_key() {
 
 /// The secret is given as an enum value and contains the backticks with which serde quotes names in its errors.
 #[test]
-fn a_secret_in_the_wrong_place_is_not_told_whatever_marks_it_holds() {
+fn a_misplaced_secret_is_not_printed_whatever_characters_it_contains() {
     for secret in [
         "a`hush`b`hush`",
         "`, expected one of `hush`",

@@ -3,16 +3,16 @@
 use super::*;
 
 #[test]
-fn a_missing_or_unknown_plugin_is_told_with_the_known_ones() {
+fn a_missing_or_unknown_plugin_is_reported_with_the_known_ones() {
     let one = "[tenants.acme.sources.none]\n";
-    insta::assert_snapshot!("missing_plugin", World::of(one).report());
+    insta::assert_snapshot!("missing_plugin", World::with_config(one).report());
     let unknown = "[tenants.acme.sources.a]\nplugin = \"githbu\"\n\
                    [tenants.acme.sources.b]\nplugin = \"payments\"\nsecrets.secret = [\"env:ABSENT\"]\n";
-    insta::assert_snapshot!("unknown_plugin", World::of(unknown).report());
+    insta::assert_snapshot!("unknown_plugin", World::with_config(unknown).report());
 }
 
 #[test]
-fn what_the_plugin_asks_for_is_told_by_source() {
+fn plugin_requirements_are_reported_per_source() {
     let text = "\
 [tenants.acme.sources.generic]
 plugin = \"hmac\"
@@ -30,11 +30,11 @@ content_ttl = \"1200s\"
 claim_ttl = \"1h\"
 public_url = \"hooks.example.com/in/acme/vague\"
 ";
-    insta::assert_snapshot!(World::of(text).report());
+    insta::assert_snapshot!(World::with_config(text).report());
 }
 
 #[test]
-fn a_plugin_directory_that_is_missing_is_told_with_where_paths_start() {
+fn a_plugin_directory_that_is_missing_is_reported_with_the_base_directory() {
     let loaded = github("[plugins]\ndirectory = \"no-such-directory\"")
         .load()
         .unwrap();
@@ -49,7 +49,7 @@ fn a_plugin_directory_that_is_missing_is_told_with_where_paths_start() {
 }
 
 #[test]
-fn a_file_that_is_no_plugin_is_a_warning() {
+fn a_file_that_is_not_a_plugin_is_a_warning() {
     let directory = tempfile::tempdir().unwrap();
     std::fs::write(directory.path().join("junk.wasm"), "junk").unwrap();
     let at = directory.path().display();
@@ -73,7 +73,7 @@ fn a_file_that_is_no_plugin_is_a_warning() {
 
 #[test]
 fn a_source_with_an_error_is_unavailable_and_stops_no_other() {
-    let world = World::of(
+    let world = World::with_config(
         "[tenants.acme.sources.bad]\nplugin = \"github\"\nsecrets.secret = [\"env:ABSENT\"]\n\
          [tenants.acme.sources.good]\nplugin = \"github\"\nsecrets.secret = [\"env:GOOD\"]\n\
          [tenants.acme.sources.unknown]\nplugin = \"nobody\"\n",
@@ -101,7 +101,7 @@ fn a_source_with_an_error_is_unavailable_and_stops_no_other() {
 
 #[test]
 fn options_reach_the_plugin_as_text_or_json() {
-    let world = World::of(
+    let world = World::with_config(
         "[tenants.a.sources.s]\nplugin = \"hmac\"\nsecrets.secret = [\"env:GOOD\"]\n[tenants.a.sources.s.options]\n\
          header = \"X-Sig\"\nlimit = 3\nlist = [\"a\", true]\nday = 2024-02-29\n",
     );
@@ -117,7 +117,7 @@ fn options_reach_the_plugin_as_text_or_json() {
 }
 
 #[test]
-fn what_the_source_says_goes_before_what_the_plugin_says() {
+fn source_settings_override_the_plugin_manifest() {
     let tenants = github(
         "in_flight = \"wait\"\nno_event_id = \"hash\"\nsame_id_other_body = \"duplicate\"\nrepeat = \"deliver\"\n\
          claim_ttl = \"20days\"\nordering = \"source\"\nmax_future = \"1s\"",
@@ -143,7 +143,7 @@ fn months_and_short_retentions_get_warnings_but_sizes_and_text_do_not() {
     let mut paths: Vec<_> = problems
         .iter()
         .filter(|problem| {
-            problem.what.contains("months") || problem.what.contains("less than an hour")
+            problem.message.contains("months") || problem.message.contains("less than an hour")
         })
         .map(|problem| problem.path.to_string())
         .collect();

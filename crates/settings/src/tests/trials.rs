@@ -24,12 +24,12 @@ impl Plugin for TriedPlugin {
         unreachable!("the test sends no delivery")
     }
 
-    fn try_out(&self, setup: &Arc<SourceSetup>) -> TrialResult {
+    fn run_trial(&self, setup: &Arc<SourceSetup>) -> TrialResult {
         self.tried.lock().unwrap().push(setup.label.clone());
         if setup.options.contains_key("bad") {
             TrialResult::Misconfigured("bad is set".into())
         } else {
-            TrialResult::Fits
+            TrialResult::Passed
         }
     }
 }
@@ -52,7 +52,7 @@ fn only_a_passed_trial_is_shared_and_each_reload_repeats_it() {
         manifest: Manifest::parse(manifest).unwrap(),
         tried: Mutex::default(),
     });
-    let world = World::of(
+    let world = World::with_config(
         "[tenants.t.sources]
          a = { plugin = 'p', secrets.secret = ['env:GOOD'] }
          b = { plugin = 'p', secrets.secret = ['env:OTHER'] }

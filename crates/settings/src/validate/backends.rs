@@ -9,7 +9,7 @@ use hookgate_ingest::pressure;
 use crate::policy::MAX_LEASE;
 use crate::problem::{KeyPath, Problem, Problems};
 use crate::settings::BackendSettings;
-use crate::units::{Ttl, shown};
+use crate::units::{Ttl, format_duration};
 use crate::{Config, listen, queue, store};
 
 pub(super) fn backend(
@@ -28,9 +28,9 @@ pub(super) fn backend(
     ] {
         // Warn only once if both the store and the queue are in memory.
         if is_memory && (section == "store" || store.kind.is_durable()) {
-            let what = "nothing is durable: every event is lost when the gateway stops";
+            let message = "nothing is durable: every event is lost when the gateway stops";
             problems.add_new(
-                Problem::warning(kind(section), what)
+                Problem::warning(kind(section), message)
                     .hint("use \"embedded\" except for benchmarks"),
             );
         }
@@ -43,12 +43,12 @@ pub(super) fn backend(
         ),
     ];
     for (section, _) in unused.into_iter().filter(|(_, unused)| *unused) {
-        let what = if both_embedded {
+        let message = if both_embedded {
             "this key is ignored, because the store and the queue share one database at `store.path`".to_owned()
         } else {
             format!("this key is ignored, because the {section} is not embedded")
         };
-        problems.add_new(Problem::warning(KeyPath::new(&[section, "path"]), what));
+        problems.add_new(Problem::warning(KeyPath::new(&[section, "path"]), message));
     }
     BackendSettings {
         store: store::settings(&config.store, &config.aws, directory, problems),
@@ -80,8 +80,8 @@ pub(super) fn pressure(config: &Config, problems: &mut Problems) -> pressure::Pr
         ));
     }
     if low_water > written.high_water {
-        let what = "the value must not exceed `high_water`";
-        problems.add_new(Problem::error(at("low_water"), what));
+        let message = "the value must not exceed `high_water`";
+        problems.add_new(Problem::error(at("low_water"), message));
     }
     if let Some(warning) = config.queue.kind.too_deep(written.high_water) {
         problems.add_new(warning);
@@ -111,16 +111,18 @@ pub(super) fn timing(config: &Config, problems: &mut Problems) -> Timing {
         ..standard
     };
     if !timing.allows(MAX_LEASE) {
-        let least = 2 * (MAX_LEASE + 2 * timing.skew + timing.enqueue_timeout);
-        let what = format!(
+        let minimum = 2 * (MAX_LEASE + 2 * timing.skew + timing.enqueue_timeout);
+        let message = format!(
             "{} is too short: a lease of {} and an enqueue timeout of {} must fit into half of the window",
-            shown(timing.window),
-            shown(MAX_LEASE),
-            shown(timing.enqueue_timeout),
+            format_duration(timing.window),
+            format_duration(MAX_LEASE),
+            format_duration(timing.enqueue_timeout),
         );
         let path = KeyPath::new(&["queue", "window"]);
-        problems
-            .add_new(Problem::error(path, what).hint(format!("use at least \"{}\"", shown(least))));
+        problems.add_new(
+            Problem::error(path, message)
+                .hint(format!("use at least \"{}\"", format_duration(minimum))),
+        );
     }
     timing
 }
@@ -128,18 +130,21 @@ pub(super) fn timing(config: &Config, problems: &mut Problems) -> Timing {
 /// Checks `store.claim_ttl`. A value that is too short for any provider is reported at that key instead of at each
 /// source.
 pub(super) fn store_ttl(config: &Config, timing: &Timing, problems: &mut Problems) {
-    let least = timing.window + MAX_LEASE;
+    let minimum = timing.window + MAX_LEASE;
     if let Ttl::Fixed(ttl) = config.store.claim_ttl
-        && ttl < least
+        && ttl < minimum
     {
-        let ttl = shown(ttl);
-        let window = shown(timing.window);
-        let longest = shown(MAX_LEASE);
-        let what = format!(
+        let ttl = format_duration(ttl);
+        let window = format_duration(timing.window);
+        let longest = format_duration(MAX_LEASE);
+        let message = format!(
             "{ttl} is too short: claims must last for at least the queue's deduplication window ({window}) plus one \
              lease ({longest})"
         );
-        let problem = Problem::error(KeyPath::new(&["store", "claim_ttl"]), what);
-        problems.add_new(problem.hint(format!("use \"auto\", or at least \"{}\"", shown(least))));
+        let problem = Problem::error(KeyPath::new(&["store", "claim_ttl"]), message);
+        problems.add_new(problem.hint(format!(
+            "use \"auto\", or at least \"{}\"",
+            format_duration(minimum)
+        )));
     }
 }

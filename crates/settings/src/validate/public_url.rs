@@ -9,19 +9,19 @@ use crate::problem::{KeyPath, Problem};
 
 /// Checks the `public_url` of the source that is served at `route`, and returns the first problem.
 pub(super) fn check(text: &str, route: &str, path: KeyPath) -> Option<Problem> {
-    let url = Url::of(text);
-    if let Some(what) = impossible(text, &url) {
+    let url = Url::parse(text);
+    if let Some(message) = impossible(text, &url) {
         let hint = "write the URL exactly as it is registered with the provider";
-        return Some(Problem::warning(path, what).hint(hint));
+        return Some(Problem::warning(path, message).hint(hint));
     }
     if names_another_route(url.path, route) {
-        let what =
+        let message =
             format!("the URL's path belongs to another source: this source is served at {route}");
         let hint = "write this source's own URL, unless a proxy changes the path";
-        return Some(Problem::warning(path, what).hint(hint));
+        return Some(Problem::warning(path, message).hint(hint));
     }
-    let what = "providers do not send the part after `#`, so signatures are verified without it";
-    text.contains('#').then(|| Problem::note(path, what))
+    let message = "providers do not send the part after `#`, so signatures are verified without it";
+    text.contains('#').then(|| Problem::note(path, message))
 }
 
 fn impossible(text: &str, url: &Url<'_>) -> Option<&'static str> {
@@ -59,8 +59,8 @@ fn has_placeholder(url: &Url<'_>) -> bool {
 }
 
 fn names_another_route(path: &str, route: &str) -> bool {
-    let own = path.find(route).map(|at| &path[at + route.len()..]);
-    let is_own = own.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'));
+    let suffix = path.find(route).map(|at| &path[at + route.len()..]);
+    let is_own = suffix.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'));
     let names = path.split_once("/in/").map_or("", |(_, names)| names);
     !is_own && names.trim_end_matches('/').contains('/')
 }
@@ -70,13 +70,13 @@ mod tests {
     use super::*;
     use crate::problem::Severity;
 
-    fn of(url: &str) -> Option<Problem> {
+    fn problem_for(url: &str) -> Option<Problem> {
         check(url, "/in/acme/s", KeyPath::default())
     }
 
     #[test]
-    fn what_no_provider_can_have_called_is_named_and_not_repeated() {
-        for (url, says) in [
+    fn an_impossible_public_url_is_reported_without_being_echoed() {
+        for (url, expected) in [
             ("", "https://"),
             ("hooks.example/in/acme/s", "https://"),
             ("HTTPS://hooks.example/", "https://"),
@@ -95,15 +95,15 @@ mod tests {
             ("https://hooks.example/in/acme/other", "/in/acme/s"),
             ("https://hooks.example/prod/in/acme/s2/", "/in/acme/s"),
         ] {
-            let problem = of(url).unwrap_or_else(|| panic!("{url:?} passes"));
+            let problem = problem_for(url).unwrap_or_else(|| panic!("{url:?} passes"));
             assert_eq!(problem.severity, Severity::Warning, "{url:?}");
-            assert!(problem.what.contains(says), "{url:?}: {problem}");
-            assert!(!problem.what.contains("hooks"), "{problem}");
+            assert!(problem.message.contains(expected), "{url:?}: {problem}");
+            assert!(!problem.message.contains("hooks"), "{problem}");
         }
     }
 
     #[test]
-    fn what_providers_are_told_is_no_problem() {
+    fn valid_public_urls_are_accepted() {
         for url in [
             "https://hooks.example",
             "https://hooks.example/in/acme/s/?a=1",
@@ -114,9 +114,9 @@ mod tests {
             "https://[2001:db8::1]/hooks",
             "https://[2001:db8::1]:8443/hooks",
         ] {
-            assert_eq!(of(url), None, "{url}");
+            assert_eq!(problem_for(url), None, "{url}");
         }
-        let fragment = of("https://hooks.example/in/acme/s#rc=3&rp=all").unwrap();
+        let fragment = problem_for("https://hooks.example/in/acme/s#rc=3&rp=all").unwrap();
         assert_eq!(fragment.severity, Severity::Note);
     }
 }

@@ -25,9 +25,9 @@ pub(super) fn sources(
     problems: &mut Problems,
 ) -> Vec<SourceSettings> {
     let mut all = Vec::new();
-    for (tenant, of_tenant) in &config.tenants {
+    for (tenant, tenant_config) in &config.tenants {
         let tenant_name = name(tenant, &KeyPath::new(&["tenants", tenant]), problems);
-        for (source, written) in &of_tenant.sources {
+        for (source, written) in &tenant_config.sources {
             let path = source_path(tenant, source);
             // Check this before the name, which may add an error at the same path. A source that could not be parsed is
             // skipped, because further errors would only be consequences.
@@ -50,9 +50,9 @@ pub(super) fn sources(
                     written,
                     (
                         default_ttl,
-                        crate::limits::effective(&of_tenant.limits, &config.limits),
+                        crate::limits::effective(&tenant_config.limits, &config.limits),
                     ),
-                    SenderSettings::of(written, &path, directory, problems),
+                    SenderSettings::new(written, &path, directory, problems),
                     directory,
                 ));
             }
@@ -139,8 +139,8 @@ fn check_ordering_key(source: &Source, path: KeyPath, problems: &mut Problems) {
 
 fn check_search(pointers: &[String], path: &KeyPath, problems: &mut Problems) {
     if pointers.len() > MAX_SEARCH_FIELDS {
-        let what = format!("the list must not have more than {MAX_SEARCH_FIELDS} pointers");
-        return problems.add_new(Problem::error(path.clone(), what));
+        let message = format!("the list must not have more than {MAX_SEARCH_FIELDS} pointers");
+        return problems.add_new(Problem::error(path.clone(), message));
     }
     for pointer in pointers
         .iter()

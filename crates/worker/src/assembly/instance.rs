@@ -39,7 +39,7 @@ pub struct WorkerInstance<D = ConfiguredDestination> {
     limits: Limits,
     parking: ParkingSettings,
     /// Held while the routing is replaced.
-    changing: Mutex<()>,
+    change_lock: Mutex<()>,
 }
 
 impl<D: Deliver> WorkerInstance<D> {
@@ -80,7 +80,7 @@ impl<D: Deliver> WorkerInstance<D> {
             payloads,
             limits: plan.limits,
             parking: plan.parking,
-            changing: Mutex::default(),
+            change_lock: Mutex::default(),
         })
     }
 
@@ -138,8 +138,8 @@ impl<D: Deliver> WorkerInstance<D> {
         background.spawn(Arc::clone(&engine).prune(others.clone()));
         let store = self.work.parking.backlog_store();
         background.spawn(async move { store.reclaim_space().await });
-        if let Some(kept) = self.work.kept_bodies() {
-            background.spawn(kept.clean_up());
+        if let Some(kept_bodies) = self.work.kept_bodies() {
+            background.spawn(kept_bodies.clean_up());
         }
         if let Some(store) = &self.payloads {
             background.spawn(self.history().clone().copy_large_bodies(Arc::clone(store)));
@@ -225,7 +225,9 @@ impl<D: Deliver> WorkerInstance<D> {
     }
 
     pub(crate) fn lock_routing(&self) -> MutexGuard<'_, ()> {
-        self.changing.lock().unwrap_or_else(PoisonError::into_inner)
+        self.change_lock
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Counts an attempt to reload the configuration.

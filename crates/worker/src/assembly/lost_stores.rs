@@ -10,7 +10,7 @@ use hookgate_delivery::parking::backlog::settings::STORE_ID;
 use hookgate_engine::telemetry::Telemetry;
 use hookgate_history::{HistoryStore, Location, Recorder};
 use hookgate_parking::any::AnyParking;
-use hookgate_payloads::{KEPT, PayloadError, PayloadLocation, PayloadStore};
+use hookgate_payloads::{KEPT_PREFIX, PayloadError, PayloadLocation, PayloadStore};
 use prometheus_client::metrics::counter::Counter;
 use tokio::sync::oneshot;
 use tokio::time::sleep;
@@ -128,7 +128,7 @@ async fn mark_history(location: Location, id: String) -> Option<bool> {
 
 async fn mark_payloads(payloads: &PayloadStore, id: String) -> Option<bool> {
     // Workers may write only to this area, and its objects do not expire.
-    let key = format!("{KEPT}{id}.marker");
+    let key = format!("{KEPT_PREFIX}{id}.marker");
     match payloads.get(&key, id.len()).await {
         Err(PayloadError::Missing(_)) => payloads.put(&key, id.into()).await.ok().map(|()| true),
         found => found.ok().map(|_| false),

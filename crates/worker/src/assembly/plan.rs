@@ -62,7 +62,7 @@ pub struct RemoteQueues {
 
 impl RemoteQueues {
     pub(crate) async fn client(&self, queue: &QueueSettings) -> Sqs {
-        Box::pin(Sqs::through(
+        Box::pin(Sqs::with_proxy(
             queue.clone(),
             self.key.clone(),
             self.proxy.clone(),

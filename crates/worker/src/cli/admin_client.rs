@@ -19,18 +19,18 @@ use crate::admin::COMMAND_HEADER;
 use crate::config::admin::AdminEndpoint;
 
 /// The timeout for status requests. It is shorter than the default timeout of health checks (5 s).
-const SOON: Duration = Duration::from_secs(3);
+const STATUS_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The timeout for commands on parked keys.
-pub(super) const LATER: Duration = Duration::from_mins(5);
+pub(super) const COMMAND_TIMEOUT: Duration = Duration::from_mins(5);
 
 /// Sends a request to the worker's admin listener and returns the response's status and body.
-pub(super) async fn ask(
+pub(super) async fn send_request(
     worker: &AdminEndpoint,
     method: Method,
     path: &str,
     body: Vec<u8>,
-    within: Duration,
+    time_limit: Duration,
 ) -> Result<(StatusCode, Bytes), CommandError> {
     let at = connectable(admin(worker)?);
     let mut request = Request::builder().method(method).uri(path);
@@ -39,10 +39,10 @@ pub(super) async fn ask(
     }
     let request = request.header(COMMAND_HEADER, "1");
     let body = Full::from(body);
-    let error = match timeout(within, Endpoint::from(at).send(request, body)).await {
+    let error = match timeout(time_limit, Endpoint::from(at).send(request, body)).await {
         Ok(Ok(response)) => return Ok((response.status, response.body)),
         Ok(Err(error)) => error.to_string(),
-        Err(_) => format!("timed out after {within:?}"),
+        Err(_) => format!("timed out after {time_limit:?}"),
     };
     Err(failed(format!(
         "cannot reach the worker at {at}: {error}\n\
@@ -77,10 +77,16 @@ pub(super) fn forward(
 ) -> Result<(), CommandError> {
     // `/healthz` needs no token, and an outage of its secret store must not make a healthy worker fail its check.
     let endpoint = file.endpoint(path != "/healthz")?;
-    let (status, says) = runtime()?.block_on(ask(&endpoint, method, path, body.into(), SOON))?;
+    let (status, response_body) = runtime()?.block_on(send_request(
+        &endpoint,
+        method,
+        path,
+        body.into(),
+        STATUS_TIMEOUT,
+    ))?;
     if status.is_success() {
-        out.write_all(&says).map_err(failed)
+        out.write_all(&response_body).map_err(failed)
     } else {
-        Err(failed(String::from_utf8_lossy(&says)))
+        Err(failed(String::from_utf8_lossy(&response_body)))
     }
 }

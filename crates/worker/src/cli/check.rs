@@ -31,7 +31,7 @@ pub(super) fn run(
         Err(problems) => problems,
     };
     problems.add_all(Vec::from_iter(
-        hookgate_trace::problem().map(|what| Problem::warning(KeyPath::new(&[]), what)),
+        hookgate_trace::problem().map(|message| Problem::warning(KeyPath::new(&[]), message)),
     ));
     problems.escalate();
     if problems.has_errors() {

@@ -9,7 +9,7 @@ use hookgate_delivery::parking::backlog::settings::BacklogSettings;
 use hookgate_destinations::ConfiguredDestination;
 use http::Method;
 
-use super::admin_client::{ask, forward};
+use super::admin_client::{forward, send_request};
 use super::parked::store::ParkingAccess;
 use super::source::WorkerLocator;
 use super::{CommandError, failed, runtime};
@@ -36,13 +36,13 @@ pub fn set_paused(
         ("/destinations/resume", "active")
     };
     let endpoint = worker.endpoint(true)?;
-    let answer = runtime()?.block_on(async {
-        let unreachable = match ask(&endpoint, Method::POST, path, name.into(), STORE_TIMEOUT).await
-        {
-            Ok((status, answer)) if status.is_success() => return Ok(answer.into()),
-            Ok((_, answer)) => return Err(failed(String::from_utf8_lossy(&answer))),
-            Err(error) => error,
-        };
+    let result = runtime()?.block_on(async {
+        let unreachable =
+            match send_request(&endpoint, Method::POST, path, name.into(), STORE_TIMEOUT).await {
+                Ok((status, result)) if status.is_success() => return Ok(result.into()),
+                Ok((_, result)) => return Err(failed(String::from_utf8_lossy(&result))),
+                Err(error) => error,
+            };
         let (Some(names), Ok(ParkingAccess::Store(parking))) = (
             worker.destination_names(),
             ParkingAccess::open(worker, true).await,
@@ -63,7 +63,7 @@ pub fn set_paused(
             .map_err(failed)?;
         Ok(format!("{name}  {state}\n").into_bytes())
     })?;
-    out.write_all(&answer).map_err(failed)
+    out.write_all(&result).map_err(failed)
 }
 
 /// Prints the SQL statements of a destination that has `merge`.

@@ -25,10 +25,10 @@ use super::source::WorkerLocator;
 use super::{CommandError, failed, runtime};
 
 /// The default number of keys that `list` prints.
-const LISTED: usize = 100;
+const DEFAULT_LIST_LIMIT: usize = 100;
 
 /// The default number of keys that `show` prints, and of events per key.
-const SHOWN: usize = 10;
+const DEFAULT_SHOW_LIMIT: usize = 10;
 
 /// The maximum length of `--who` and `--reason` in bytes. Both are copied into every audit record.
 const MAX_NOTE: usize = 1_000;
@@ -151,10 +151,10 @@ pub struct ChangeArgs<L: WorkerLocator> {
     #[arg(long)]
     dry_run: bool,
     /// Your name in the audit record [default: $USER]
-    #[arg(long, value_name = "NAME", value_parser = note)]
+    #[arg(long, value_name = "NAME", value_parser = parse_note)]
     who: Option<String>,
     /// The reason to store in the audit record
-    #[arg(long, value_name = "TEXT", value_parser = note)]
+    #[arg(long, value_name = "TEXT", value_parser = parse_note)]
     reason: Option<String>,
     #[command(flatten)]
     common: CommonArgs<L>,
@@ -170,7 +170,7 @@ pub struct RetryArgs<L: WorkerLocator> {
 }
 
 /// Parses the value of `--who` or `--reason`.
-pub fn note(text: &str) -> Result<String, String> {
+pub fn parse_note(text: &str) -> Result<String, String> {
     if text.len() <= MAX_NOTE {
         Ok(text.to_owned())
     } else {
@@ -179,18 +179,18 @@ pub fn note(text: &str) -> Result<String, String> {
 }
 
 /// Returns the name for an audit record, given the value of `--who`.
-pub fn operator(who: Option<&str>) -> String {
-    let who = who
+pub fn operator(name: Option<&str>) -> String {
+    let name = name
         .map(str::to_owned)
         .or_else(|| std::env::var("USER").ok());
-    who.unwrap_or_else(|| "unknown".into())
+    name.unwrap_or_else(|| "unknown".into())
 }
 
 impl Selection {
     /// Returns the filter for a command, and warns if its period is empty.
-    fn filter_for(&self, what: CommandKind) -> KeyFilter {
+    fn filter_for(&self, kind: CommandKind) -> KeyFilter {
         let KeyFilter { since, until, .. } = self.filter;
-        let period = match what {
+        let period = match kind {
             // A script may rely on equal dates removing nothing.
             CommandKind::Skip | CommandKind::Drop => Period { since, until },
             _ => self.period.0,
@@ -205,19 +205,19 @@ impl Selection {
 }
 
 impl<L: WorkerLocator> ViewArgs<L> {
-    fn command(&self, what: CommandKind, keys: usize, events: Option<NonZeroUsize>) -> Command {
-        let or = |given: Option<NonZeroUsize>, page| {
-            given
+    fn command(&self, kind: CommandKind, keys: usize, events: Option<NonZeroUsize>) -> Command {
+        let or = |provided: Option<NonZeroUsize>, page| {
+            provided
                 .map(usize::from)
                 .or((!self.common.json).then_some(page))
         };
         Command {
-            which: self.which.filter_for(what),
-            what,
+            which: self.which.filter_for(kind),
+            what: kind,
             id: self.id.clone(),
             after: self.after.clone(),
             limit: or(self.limit, keys),
-            events: or(events, SHOWN),
+            events: or(events, DEFAULT_SHOW_LIMIT),
             ..Command::default()
         }
     }
@@ -226,7 +226,7 @@ impl<L: WorkerLocator> ViewArgs<L> {
 impl<L: WorkerLocator> ChangeArgs<L> {
     fn command(
         &self,
-        what: CommandKind,
+        kind: CommandKind,
         rate: u32,
         id: Option<String>,
     ) -> Result<Command, CommandError> {
@@ -240,8 +240,8 @@ impl<L: WorkerLocator> ChangeArgs<L> {
             ));
         }
         Ok(Command {
-            which: self.which.filter_for(what),
-            what,
+            which: self.which.filter_for(kind),
+            what: kind,
             id,
             dry_run: self.dry_run,
             rate,
@@ -255,12 +255,12 @@ impl<L: WorkerLocator> ChangeArgs<L> {
 impl<L: WorkerLocator> RetryArgs<L> {
     fn command(
         &self,
-        what: CommandKind,
+        kind: CommandKind,
         id: Option<String>,
     ) -> Result<(&CommonArgs<L>, Command), CommandError> {
         Ok((
             &self.change.common,
-            self.change.command(what, self.rate, id)?,
+            self.change.command(kind, self.rate, id)?,
         ))
     }
 }
@@ -269,10 +269,13 @@ impl<L: WorkerLocator> ParkedCommand<L> {
     /// Runs the command.
     pub fn run(&self, out: &mut dyn Write, err: &mut dyn Write) -> Result<(), CommandError> {
         let (common, command) = match self {
-            Self::List(look) => (&look.common, look.command(CommandKind::List, LISTED, None)),
-            Self::Show { look, events } => (
-                &look.common,
-                look.command(CommandKind::Show, SHOWN, *events),
+            Self::List(args) => (
+                &args.common,
+                args.command(CommandKind::List, DEFAULT_LIST_LIMIT, None),
+            ),
+            Self::Show { look: args, events } => (
+                &args.common,
+                args.command(CommandKind::Show, DEFAULT_SHOW_LIMIT, *events),
             ),
             Self::Retry(paced) => paced.command(CommandKind::Retry, None)?,
             Self::Stop(change) => (&change.common, change.command(CommandKind::Stop, 0, None)?),
@@ -281,7 +284,7 @@ impl<L: WorkerLocator> ParkedCommand<L> {
             Self::Audit { limit, common } => return common.audit(limit.get(), out),
         };
         let selection = match self {
-            Self::List(look) | Self::Show { look, .. } => Some(&look.which),
+            Self::List(args) | Self::Show { look: args, .. } => Some(&args.which),
             Self::Retry(paced) | Self::Skip { paced, .. } | Self::Drop(paced) => {
                 Some(&paced.change.which)
             }
@@ -353,7 +356,7 @@ impl<L: WorkerLocator> CommonArgs<L> {
         result: &DetailedReport,
         out: &mut dyn Write,
     ) -> Result<(), CommandError> {
-        print::to(out, |out| {
+        print::buffered(out, |out| {
             if self.json {
                 print::json(result, out)
             } else {
@@ -370,7 +373,7 @@ impl<L: WorkerLocator> CommonArgs<L> {
                 .await
         };
         let records = runtime()?.block_on(read)?;
-        print::to(out, |out| {
+        print::buffered(out, |out| {
             if self.json {
                 print::json(&serde_json::json!({ "records": records }), out)
             } else {
@@ -386,7 +389,7 @@ mod tests {
 
     #[test]
     fn equal_dates_select_a_day_but_equal_midnights_select_nothing() {
-        for (time, what, hours) in [
+        for (time, kind, hours) in [
             ("2026-01-31", CommandKind::Retry, 24),
             ("2026-01-31", CommandKind::Drop, 0),
             ("2026-01-31T00:00:00Z", CommandKind::Retry, 0),
@@ -395,7 +398,7 @@ mod tests {
                 .get_matches_from(["parked", "--since", time, "--until", time]);
             let filter = Selection::from_arg_matches(&matches)
                 .unwrap()
-                .filter_for(what);
+                .filter_for(kind);
             assert_eq!(
                 filter.until.unwrap() - filter.since.unwrap(),
                 hours * 3_600_000,

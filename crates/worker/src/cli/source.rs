@@ -62,10 +62,10 @@ impl ConfigSource {
         };
         let path = self.config.as_deref().unwrap_or(Path::new(default));
         if self.config.is_none() && !path.exists() {
-            let what = format!(
+            let message = format!(
                 "error: there is no {default} here\nhint: {hint}; use `--config` to specify another file"
             );
-            return Err((CONFIG, what));
+            return Err((CONFIG, message));
         }
         Ok(path)
     }
@@ -153,12 +153,12 @@ impl ConfigFile {
         if Path::new(PARKING).is_dir() {
             return Ok(None);
         }
-        let what = format!(
+        let message = format!(
             "error: there is neither a {WORKER} nor a worker's {PARKING}/ here\n\
              hint: run this in the directory where the worker was started, or specify its configuration with \
              `--config`"
         );
-        Err((CONFIG, what))
+        Err((CONFIG, message))
     }
 }
 

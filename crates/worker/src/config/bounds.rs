@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use hookgate_delivery::broker::MOST_HIDDEN;
+use hookgate_delivery::broker::MAX_VISIBILITY_TIMEOUT;
 use hookgate_engine::limits::Limits;
 
 /// Checks the URL of a queue.
@@ -23,7 +23,7 @@ pub fn queue_url(url: &str) -> Option<&'static str> {
 
 /// Checks the in-flight limits and the visibility timeout. Returns each key with its error.
 pub fn limits(limits: &Limits) -> [(&'static str, Option<&'static str>); 3] {
-    let is_within = (Duration::from_secs(3)..=MOST_HIDDEN).contains(&limits.visibility);
+    let is_within = (Duration::from_secs(3)..=MAX_VISIBILITY_TIMEOUT).contains(&limits.visibility);
     [
         (
             "visibility",
@@ -38,7 +38,7 @@ pub fn limits(limits: &Limits) -> [(&'static str, Option<&'static str>); 3] {
 pub fn timeout(timeout: Duration) -> Option<&'static str> {
     let long = "the value must not exceed 12 hours, the longest time that a message can stay invisible\n\
         hint: make the destination store the event and respond, and do the slow work afterwards";
-    not_zero(&timeout).or((timeout > MOST_HIDDEN).then_some(long))
+    not_zero(&timeout).or((timeout > MAX_VISIBILITY_TIMEOUT).then_some(long))
 }
 
 /// The upper limit for `max_connections`, which is more than a server accepts in practice. A limit is needed because

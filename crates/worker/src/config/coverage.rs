@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 
 use hookgate_config::problem::{KeyPath, Problem, nearest_of_few};
-use hookgate_delivery::pattern::fits;
+use hookgate_delivery::pattern::matches_pattern;
 use hookgate_engine::reshape::script::Script;
 use hookgate_engine::routing::route::{
     FilteredRoute, NOTIFICATION_PREFIX, Route, RouteIndex, SYSTEM, can_match,
@@ -50,7 +50,7 @@ pub(super) fn check(
     let mut problems = Vec::new();
     let originals = file
         .all_destinations()
-        .filter(|to| to.written.request == Some(RequestMode::Original));
+        .filter(|to| to.section.request == Some(RequestMode::Original));
     let originals: HashSet<_> = originals.map(|to| to.name).collect();
     let mut matched = vec![MatchedSources::default(); routes.len()];
     for source in sources {
@@ -65,8 +65,8 @@ pub(super) fn check(
             }
         }
         if !is_routed {
-            let what = "no route matches this source, so its events will be parked";
-            problems.push(Problem::warning(source.at.clone(), what).hint(if file.is_api_tenant {
+            let message = "no route matches this source, so its events will be parked";
+            problems.push(Problem::warning(source.at.clone(), message).hint(if file.is_api_tenant {
                 "add a route that delivers or drops them".into()
             } else {
                 format!("add [[tenants.{}.routes]] with `to = [\"NAME\"]`, or with `to = []` to drop them", source.tenant)
@@ -74,11 +74,11 @@ pub(super) fn check(
         }
         problems.extend(partly_routed(&index, source, file.is_api_tenant));
         if let Some(name) = original.filter(|_| !source.keeps_signature) {
-            let what = format!(
+            let message = format!(
                 "the destination `{name}` has `request = \"original\"`, but this source's requests reach it without \
                  the provider's signature\nhint: if the application verifies that signature, set `keep_signature = true`"
             );
-            problems.push(Problem::warning(source.at.then("keep_signature"), what));
+            problems.push(Problem::warning(source.at.then("keep_signature"), message));
         }
     }
     let tenants: BTreeSet<_> = sources.iter().map(|source| source.tenant).collect();
@@ -124,12 +124,12 @@ pub(super) fn partly_routed(
     // Only a `*` of a pattern can match this `*`.
     let every_type = format!("{plugin}.*");
     if !kinds().any(|kind| can_match(kind, plugin))
-        || kinds().any(|kind| fits(kind, &every_type))
+        || kinds().any(|kind| matches_pattern(kind, &every_type))
         || index.skips_unmatched(None, tenant, name, plugin)
     {
         return None;
     }
-    let what = format!(
+    let message = format!(
         "the source `{name}` has routes for only some event types, so an event of any other type will park its key and \
          block the later ones"
     );
@@ -138,7 +138,7 @@ pub(super) fn partly_routed(
         Unmatched::Park if is_for_api => "set `unmatched` to `skip` in the tenant's routing settings or in a route's form, or add a route for all types".into(),
         Unmatched::Park => format!("set `unmatched = \"skip\"` in [worker] or in [tenants.{tenant}], or add a route without `type`"),
     };
-    Some(Problem::warning(source.at.clone(), what).hint(hint))
+    Some(Problem::warning(source.at.clone(), message).hint(hint))
 }
 
 /// Warns of each pattern that matches no event of any source, unless [`super::pattern_lint`] does.
@@ -152,7 +152,9 @@ fn unused_patterns(
         return Vec::new();
     }
     let has_tenant = if route.tenant.contains('*') {
-        tenants.iter().any(|tenant| fits(&route.tenant, tenant))
+        tenants
+            .iter()
+            .any(|tenant| matches_pattern(&route.tenant, tenant))
     } else {
         tenants.contains(route.tenant.as_str())
     };
@@ -163,22 +165,25 @@ fn unused_patterns(
         } else {
             at.then("tenant")
         };
-        let what = "this route can never match, because no such tenant has a source";
+        let message = "this route can never match, because no such tenant has a source";
         let hint = nearest_of_few(
             &route.tenant,
             "tenants with sources",
             tenants.iter().copied(),
         );
-        return vec![Problem::warning(at, what).hint(hint)];
+        return vec![Problem::warning(at, message).hint(hint)];
     }
     let mut problems = Vec::new();
     for pattern in route.sources() {
-        let is_used = matched.names.iter().any(|name| fits(pattern, name))
-            || (route.names_notifications() && fits(pattern, SYSTEM));
+        let is_used = matched
+            .names
+            .iter()
+            .any(|name| matches_pattern(pattern, name))
+            || (route.names_notifications() && matches_pattern(pattern, SYSTEM));
         if !is_used && impossible_name(pattern).is_none() {
-            let what = never_matches(&route.source, pattern, "there is no such source");
+            let message = never_matches(&route.source, pattern, "there is no such source");
             problems.push(
-                Problem::warning(at.then("source"), what)
+                Problem::warning(at.then("source"), message)
                     .hint("use the source's name, which is the last part of its URL"),
             );
         }
@@ -188,8 +193,8 @@ fn unused_patterns(
         .filter(|pattern| impossible_type(pattern).is_none())
     {
         if let Some(hint) = matched.type_hint(pattern) {
-            let what = never_matches(&route.kind, pattern, "no source has such a type");
-            problems.push(Problem::warning(at.then("type"), what).hint(hint));
+            let message = never_matches(&route.kind, pattern, "no source has such a type");
+            problems.push(Problem::warning(at.then("type"), message).hint(hint));
         }
     }
     problems
@@ -205,7 +210,7 @@ impl MatchedSources<'_> {
             .iter()
             .filter(|(plugin, _)| can_match(pattern, plugin))
         {
-            if *has_types || fits(pattern, &format!("{plugin}.event")) {
+            if *has_types || matches_pattern(pattern, &format!("{plugin}.event")) {
                 return None;
             }
             hint = format!(

@@ -17,7 +17,7 @@ pub(super) fn named(
     at: KeyPath,
     loader: &mut Loader<'_>,
 ) -> Option<DatabaseSettings> {
-    let Some(written) = file.databases.get(name) else {
+    let Some(section) = file.databases.get(name) else {
         // Do not print the name, because the user may have written a URL with a password here.
         let hint = if file.databases.is_empty() || name.contains(':') {
             "set the URL as `url` in [databases.NAME], and write that NAME here".into()
@@ -27,7 +27,7 @@ pub(super) fn named(
         loader.error(at, format!("there is no such database\nhint: {hint}"));
         return None;
     };
-    read(name, written, &file.horizon, loader)
+    read(name, section, &file.horizon, loader)
 }
 
 /// Returns the location of a store that has a schema of its own in the database `name`. The schema's name ends with `suffix`.
@@ -42,7 +42,7 @@ pub(super) fn store(
     const MAX_SCHEMA: usize = 55;
     let settings = named(file, name, at.clone(), loader)?;
     let is_long = settings.schema.len() > MAX_SCHEMA;
-    loader.refuse(
+    loader.reject(
         at.clone(),
         is_long.then_some("the database's `schema` must have at most 55 characters"),
     );
@@ -55,7 +55,7 @@ pub(super) fn store(
 /// Reads `[databases.NAME]`.
 pub(super) fn read(
     name: &str,
-    written: &Database,
+    section: &Database,
     horizon: &Horizon,
     loader: &mut Loader<'_>,
 ) -> Option<DatabaseSettings> {
@@ -66,52 +66,57 @@ pub(super) fn read(
         parking_age: horizon.parking_age,
         retry_window: horizon.retry_window,
     };
-    let too_short = horizon.objection(written.processed_ttl);
-    loader.refuse(at("processed_ttl"), too_short.as_deref());
-    loader.refuse(
+    let too_short = horizon.ttl_error(section.processed_ttl);
+    loader.reject(at("processed_ttl"), too_short.as_deref());
+    loader.reject(
         at("max_connections"),
-        bounds::connections(written.max_connections),
+        bounds::connections(section.max_connections),
     );
-    let schema = loader.take(&at("schema"), schema_name(&written.schema));
-    let password = written.password.as_ref();
-    let password = password.and_then(|place| loader.password(&at("password"), place));
-    let mut settings = url(written, &at("url"), loader)?;
+    let schema = loader.take(&at("schema"), schema_name(&section.schema));
+    let password = section.password.as_ref();
+    let password = password.and_then(|secret_ref| loader.password(&at("password"), secret_ref));
+    let mut settings = url(section, &at("url"), loader)?;
     if settings.is_unverified() {
-        let what = "with this `sslmode`, the server's certificate is not verified, so anyone on the network path could \
+        let message = "with this `sslmode`, the server's certificate is not verified, so anyone on the network path could \
             pose as the database\n\
             hint: use `sslmode=verify-full`, with `sslrootcert=FILE` for a private certificate authority";
-        loader.add(Problem::warning(at("url"), what));
+        loader.add(Problem::warning(at("url"), message));
     }
     match password {
         Some(password) => settings.set_password(password.expose()),
         None => settings.read_password_variable(&ProcessEnvironment),
     }
     settings.schema = schema?;
-    settings.max_connections = written.max_connections.min(bounds::MAX_CONNECTIONS);
-    (settings.processed_ttl, settings.horizon) = (written.processed_ttl, horizon);
+    settings.max_connections = section.max_connections.min(bounds::MAX_CONNECTIONS);
+    (settings.processed_ttl, settings.horizon) = (section.processed_ttl, horizon);
     Some(settings)
 }
 
-fn url(written: &Database, at: &KeyPath, loader: &mut Loader<'_>) -> Option<DatabaseSettings> {
+fn url(section: &Database, at: &KeyPath, loader: &mut Loader<'_>) -> Option<DatabaseSettings> {
     let missing = "this key is required\nhint: write \"postgres://USER@HOST/DATABASE\", or \"env:DATABASE_URL\"";
-    let text = loader.take(at, written.url.as_deref().ok_or(missing))?;
-    if let Some(place) = SecretRef::parse(text.trim()) {
-        let url = loader.read(at, &place)?;
-        let settings =
-            DatabaseSettings::below(&String::from_utf8_lossy(url.expose()), loader.directory);
+    let text = loader.take(at, section.url.as_deref().ok_or(missing))?;
+    if let Some(secret_ref) = SecretRef::parse(text.trim()) {
+        let url = loader.read(at, &secret_ref)?;
+        let settings = DatabaseSettings::from_url_relative_to(
+            &String::from_utf8_lossy(url.expose()),
+            loader.directory,
+        );
         let cause = url
-            .oddity()
-            .map_or(String::new(), |odd| format!(" looks wrong ({odd})"));
+            .lint_warning()
+            .map_or(String::new(), |oddity| format!(" looks wrong ({oddity})"));
         return loader.take(
             at,
-            settings.map_err(|error| format!("{place}{cause}: {error}")),
+            settings.map_err(|error| format!("{secret_ref}{cause}: {error}")),
         );
     }
-    let settings = loader.take(at, DatabaseSettings::below(text, loader.directory))?;
+    let settings = loader.take(
+        at,
+        DatabaseSettings::from_url_relative_to(text, loader.directory),
+    )?;
     if settings.has_password() {
-        let what = "the URL contains a password, which must not be stored in this file\n\
+        let message = "the URL contains a password, which must not be stored in this file\n\
             hint: set `password = \"env:NAME\"`, or give the whole URL as \"env:NAME\"";
-        loader.error(at.clone(), what);
+        loader.error(at.clone(), message);
     }
     Some(settings)
 }

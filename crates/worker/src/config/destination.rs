@@ -3,7 +3,7 @@
 use hookgate_config::problem::KeyPath;
 use hookgate_delivery::breaker;
 use hookgate_delivery::breaker::Breaker;
-use hookgate_delivery::broker::MOST_HIDDEN;
+use hookgate_delivery::broker::MAX_VISIBILITY_TIMEOUT;
 use hookgate_delivery::destination::Destination;
 use hookgate_delivery::destination::pace::Pace;
 use hookgate_destinations::ConfiguredDestination;
@@ -25,70 +25,70 @@ pub(super) const KAFKA: &str = "a worker's Kafka destinations";
 
 /// Validates the limits that all kinds of destination have. Returns the circuit breaker's limits.
 pub(super) fn limits(
-    written: &Written,
+    section: &Written,
     at: impl Fn(&str) -> KeyPath,
     loader: &mut Loader<'_>,
 ) -> breaker::Limits {
-    for (key, wrong) in [
-        ("timeout", bounds::timeout(written.timeout)),
+    for (key, message) in [
+        ("timeout", bounds::timeout(section.timeout)),
         (
             "connect_timeout",
-            bounds::not_zero(&written.connect_timeout),
+            bounds::not_zero(&section.connect_timeout),
         ),
-        ("max_concurrent", bounds::not_zero(&written.max_concurrent)),
+        ("max_concurrent", bounds::not_zero(&section.max_concurrent)),
         (
             "breaker_failures",
-            bounds::not_zero(&written.breaker_failures),
+            bounds::not_zero(&section.breaker_failures),
         ),
     ] {
-        loader.refuse(at(key), wrong);
+        loader.reject(at(key), message);
     }
     breaker::Limits {
-        failures: written.breaker_failures,
-        rest: written
+        failures: section.breaker_failures,
+        rest: section
             .breaker_rest
             .unwrap_or(breaker::Limits::default().rest),
     }
 }
 
 /// Reports an error for each key that applies only to another kind of destination.
-pub(super) fn refuse_others(
+pub(super) fn reject_inapplicable_keys(
     kind: &str,
-    written: &Written,
+    section: &Written,
     at: impl Fn(&str) -> KeyPath,
     loader: &mut Loader<'_>,
 ) {
-    let waits_otherwise = written.connect_timeout != Written::default().connect_timeout;
-    let http_keys = written.http_keys().map(|key| (key, true, HTTP));
-    for (key, is_given, of) in http_keys.chain([
+    let waits_otherwise = section.connect_timeout != Written::default().connect_timeout;
+    let http_keys = section.http_keys().map(|key| (key, true, HTTP));
+    for (key, is_set, applies_to) in http_keys.chain([
         ("connect_timeout", waits_otherwise && kind != KAFKA, HTTP),
-        ("function", written.function.is_some(), DATABASE),
-        ("inbox", written.inbox.is_some(), DATABASE),
-        ("merge", written.merge.is_some(), MERGE),
-        ("kafka", written.kafka.is_some(), KAFKA),
+        ("function", section.function.is_some(), DATABASE),
+        ("inbox", section.inbox.is_some(), DATABASE),
+        ("merge", section.merge.is_some(), MERGE),
+        ("kafka", section.kafka.is_some(), KAFKA),
         (
             "database",
-            written.database.is_some() && kind != MERGE,
+            section.database.is_some() && kind != MERGE,
             DATABASE,
         ),
         (
             "max_concurrent",
-            kind == MERGE && written.max_concurrent != Written::default().max_concurrent,
+            kind == MERGE && section.max_concurrent != Written::default().max_concurrent,
             "destinations without `merge`",
         ),
-        ("first_sequence", written.first_sequence.is_some(), DATABASE),
+        ("first_sequence", section.first_sequence.is_some(), DATABASE),
     ]) {
         let hint = match key {
             "url" | "database" | "kafka" | "function" | "inbox" if kind != HTTP => {
                 "configure two separate destinations"
             }
-            "connect_timeout" if written.database.is_some() => {
+            "connect_timeout" if section.database.is_some() => {
                 "add `connect_timeout=SECONDS` to the database's URL"
             }
             "max_concurrent" => "set `merge.max_events` instead",
             _ => "remove this key",
         };
-        if is_given && of != kind {
+        if is_set && applies_to != kind {
             let kind = if kind == HTTP {
                 "this destination"
             } else {
@@ -96,7 +96,7 @@ pub(super) fn refuse_others(
             };
             loader.error(
                 at(key),
-                format!("this key applies only to {of}, not to {kind}\nhint: {hint}"),
+                format!("this key applies only to {applies_to}, not to {kind}\nhint: {hint}"),
             );
         }
     }
@@ -105,43 +105,43 @@ pub(super) fn refuse_others(
 /// Builds an SQS destination. `name` is set unless it belongs to a relay.
 pub(super) fn queue(
     (url, name): (&str, Option<&str>),
-    written: &Written,
+    section: &Written,
     attempts: u32,
     at: impl Fn(&str) -> KeyPath,
     loader: &mut Loader<'_>,
 ) -> Destination<ConfiguredDestination> {
-    refuse_others(QUEUE, written, &at, loader);
-    let pace = Pace::new(written.max_concurrent, 0).with_interval(written.interval());
-    loader.refuse(at("queue"), bounds::queue_url(url.trim()));
-    let queue = Queue::new(url.trim(), written.timeout, pace, loader.aws.proxy.clone());
+    reject_inapplicable_keys(QUEUE, section, &at, loader);
+    let pace = Pace::new(section.max_concurrent, 0).with_interval(section.interval());
+    loader.reject(at("queue"), bounds::queue_url(url.trim()));
+    let queue = Queue::new(url.trim(), section.timeout, pace, loader.aws.proxy.clone());
     Destination {
         call: ConfiguredDestination::Queue(Box::new(match name {
             Some(name) => queue.for_worker(name),
             None => queue,
         })),
-        breaker: Breaker::new(limits(written, &at, loader).within(attempts)),
+        breaker: Breaker::new(limits(section, &at, loader).within(attempts)),
     }
 }
 
 /// Builds a PostgreSQL destination. `database` is `None` if its section had an error, which has already been reported.
 /// `at` returns a key's path for error messages.
 pub(super) fn postgres(
-    (name, written): (&str, &Written),
+    (name, section): (&str, &Written),
     database: Option<DatabaseSettings>,
     attempts: u32,
     at: impl Fn(&str) -> KeyPath,
     loader: &mut Loader<'_>,
 ) -> Option<Destination<ConfiguredDestination>> {
-    let limits = limits(written, &at, loader);
-    refuse_others(DATABASE, written, &at, loader);
-    let inbox = written.inbox.unwrap_or(written.function.is_none());
-    let function = match written.function.as_deref() {
+    let limits = limits(section, &at, loader);
+    reject_inapplicable_keys(DATABASE, section, &at, loader);
+    let inbox = section.inbox.unwrap_or(section.function.is_none());
+    let function = match section.function.as_deref() {
         Some(name) => Some(loader.take(&at("function"), hookgate_postgres::function_name(name))?),
         None if inbox => None,
         None => {
-            let what = "events would be discarded, because the inbox is disabled and there is no function\n\
+            let message = "events would be discarded, because the inbox is disabled and there is no function\n\
                  hint: set `function`";
-            loader.error(at("inbox"), what);
+            loader.error(at("inbox"), message);
             return None;
         }
     };
@@ -150,12 +150,12 @@ pub(super) fn postgres(
         database: database?,
         function,
         inbox,
-        first_sequence: written.first_sequence,
-        timeout: written.timeout,
-        max_concurrent: written.max_concurrent,
+        first_sequence: section.first_sequence,
+        timeout: section.timeout,
+        max_concurrent: section.max_concurrent,
         max_per_second: 0,
     })
-    .with_interval(written.interval());
+    .with_interval(section.interval());
     Some(Destination {
         call: ConfiguredDestination::Postgres(Box::new(call)),
         breaker: Breaker::new(limits.within(attempts)),
@@ -187,7 +187,7 @@ pub(super) fn parse_url(text: &str) -> Result<Uri, &'static str> {
 /// Warns if an event's attempts can take longer than a receipt handle is valid. The message would then be redelivered,
 /// and its attempt count would restart from zero.
 pub(super) fn warn_of_endless_attempts(
-    written: &Written,
+    section: &Written,
     retry: &Retry,
     at: &KeyPath,
     loader: &mut Loader<'_>,
@@ -195,14 +195,14 @@ pub(super) fn warn_of_endless_attempts(
     let waits = retry
         .most
         .saturating_mul(retry.attempts().saturating_sub(1));
-    let longest = written
+    let longest = section
         .timeout
         .saturating_mul(retry.attempts())
         .saturating_add(waits);
-    if longest > MOST_HIDDEN && written.timeout <= MOST_HIDDEN {
-        let what = "an event's attempts may take more than 12 hours, after which the event is redelivered and its \
+    if longest > MAX_VISIBILITY_TIMEOUT && section.timeout <= MAX_VISIBILITY_TIMEOUT {
+        let message = "an event's attempts may take more than 12 hours, after which the event is redelivered and its \
             attempt count restarts\n\
             hint: lower `timeout`, `retry.attempts` or `retry.most`";
-        loader.warn(at.then("timeout"), what);
+        loader.warn(at.then("timeout"), message);
     }
 }

@@ -14,7 +14,7 @@ use hookgate_engine::routing::Declaration;
 
 use super::file::{DeclaredDestination, File};
 use super::loader::{Fingerprint, Loader};
-use super::{database, destination, http, kafka, merge, refuse_unused, reshape};
+use super::{database, destination, http, kafka, merge, reject_unused, reshape};
 
 /// Builds the destinations. One that has an error is replaced by a placeholder at which events wait.
 pub(super) fn read(
@@ -27,19 +27,19 @@ pub(super) fn read(
     let mut destinations = Destinations::new();
     let mut declarations = BTreeMap::new();
     for declared in file.all_destinations() {
-        let written = declared.written;
+        let section = declared.section;
         let earlier = loader.first_error.take();
         loader.fingerprint = Fingerprint::default();
         let built = build(file, &declared, loader);
-        let reshaper = reshape::read(file, written, &declared.at, loader);
+        let reshaper = reshape::read(file, section, &declared.at, loader);
         let error = loader.first_error.clone();
         let mut fingerprint = take(&mut loader.fingerprint);
         loader.first_error = earlier.or_else(|| error.clone());
-        let database = written
+        let database = section
             .database
             .as_ref()
             .map(|name| (file.databases.get(name), &file.horizon));
-        (written, database, file.retry.attempts, file.retry.max_age).hash(&mut fingerprint);
+        (section, database, file.retry.attempts, file.retry.max_age).hash(&mut fingerprint);
         let placeholder = || Destination {
             call: ConfiguredDestination::Unavailable(Box::new(Unavailable {
                 reason: error
@@ -47,7 +47,7 @@ pub(super) fn read(
                     .unwrap_or_else(|| "its secrets were not read".into()),
                 is_owned: declared.tenant.is_some(),
                 max_age: file.retry.max_age.unwrap_or(MAX_AGE),
-                guards_sequence: written.first_sequence.is_some(),
+                guards_sequence: section.first_sequence.is_some(),
             })),
             breaker: Breaker::with_growing_cooldown(breaker::Limits::default()),
         };
@@ -63,11 +63,11 @@ pub(super) fn read(
             fingerprint: fingerprint.into_bytes(),
             reshaper: reshaper.filter(|_| error.is_none()),
             error,
-            ..Declaration::from(written)
+            ..Declaration::from(section)
         };
         declarations.insert(declared.name, declaration);
     }
-    refuse_unused(file, loader);
+    reject_unused(file, loader);
     (destinations, declarations)
 }
 
@@ -76,50 +76,50 @@ pub(super) fn build(
     DeclaredDestination {
         name,
         at: table,
-        written,
+        section,
         ..
     }: &DeclaredDestination<'_>,
     loader: &mut Loader<'_>,
 ) -> Option<Destination<ConfiguredDestination>> {
     let at = |key: &str| table.then(key);
-    destination::warn_of_endless_attempts(written, &file.retry, table, loader);
+    destination::warn_of_endless_attempts(section, &file.retry, table, loader);
     if file.is_api_tenant
-        && let Some(url) = &written.url
+        && let Some(url) = &section.url
     {
         // A tenant's URL must never be read as a reference to one of the operator's secrets.
         loader.take(&at("url"), destination::parse_url(url))?;
     }
-    if let Some(url) = written.queue.as_deref().map(str::trim) {
-        let what = "the worker receives from this queue, so its events would circulate\nhint: use another queue";
-        loader.refuse(at("queue"), file.consumes(url).then_some(what));
+    if let Some(url) = section.queue.as_deref().map(str::trim) {
+        let message = "the worker receives from this queue, so its events would circulate\nhint: use another queue";
+        loader.reject(at("queue"), file.consumes(url).then_some(message));
         return Some(destination::queue(
             (url, Some(name)),
-            written,
+            section,
             file.retry.attempts(),
             at,
             loader,
         ));
     }
-    if let Some(table) = &written.kafka {
-        destination::refuse_others(destination::KAFKA, written, at, loader);
+    if let Some(table) = &section.kafka {
+        destination::reject_inapplicable_keys(destination::KAFKA, section, at, loader);
         return Some(Destination {
             breaker: Breaker::new(
-                destination::limits(written, at, loader).within(file.retry.attempts()),
+                destination::limits(section, at, loader).within(file.retry.attempts()),
             ),
             call: ConfiguredDestination::Kafka(Box::new(kafka::read(
                 table,
-                written,
+                section,
                 &at("kafka"),
                 loader,
             )?)),
         });
     }
-    match (&written.merge, &written.database) {
-        (Some(merge), _) => merge::read(file, (written, merge), table, loader),
+    match (&section.merge, &section.database) {
+        (Some(merge), _) => merge::read(file, (section, merge), table, loader),
         (None, Some(named)) => {
             let database = database::named(file, named, at("database"), loader);
-            destination::postgres((name, written), database, file.retry.attempts(), at, loader)
+            destination::postgres((name, section), database, file.retry.attempts(), at, loader)
         }
-        (None, None) => http::read(written, &file.retry, at, loader),
+        (None, None) => http::read(section, &file.retry, at, loader),
     }
 }

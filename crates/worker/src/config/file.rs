@@ -63,18 +63,19 @@ impl File {
     /// Returns the global destinations, and then those of the tenants.
     pub fn all_destinations(&self) -> impl Iterator<Item = DeclaredDestination<'_>> {
         let global = self.destinations.iter().map(|named| (None, named));
-        let owned = self.tenants.iter().flat_map(|(tenant, of)| {
-            of.destinations
+        let owned = self.tenants.iter().flat_map(|(tenant, tenant_section)| {
+            tenant_section
+                .destinations
                 .iter()
                 .map(|named| (Some(tenant.as_str()), named))
         });
         global
             .chain(owned)
-            .map(|(tenant, (name, written))| DeclaredDestination {
+            .map(|(tenant, (name, section))| DeclaredDestination {
                 name: tenant.map_or_else(|| name.clone(), |tenant| format!("{tenant}/{name}")),
                 at: table_of(tenant).then("destinations").then(name),
                 tenant,
-                written,
+                section,
             })
     }
 
@@ -86,7 +87,7 @@ impl File {
             .iter()
             .chain(separate)
             .chain(&self.gateway_queues)
-            .any(|own| own.trim() == url)
+            .any(|queue_url| queue_url.trim() == url)
     }
 
     pub fn destination_names(&self) -> Vec<String> {
@@ -102,7 +103,9 @@ impl File {
 
     /// Returns whether the file itself has any destination or route.
     pub fn has_routing(&self) -> bool {
-        let has_any = |of: &Tenant| !of.destinations.is_empty() || !of.routes.is_empty();
+        let has_any = |tenant_section: &Tenant| {
+            !tenant_section.destinations.is_empty() || !tenant_section.routes.is_empty()
+        };
         !self.destinations.is_empty()
             || !self.routes.is_empty()
             || self.tenants.values().any(has_any)
@@ -110,12 +113,12 @@ impl File {
 
     /// Returns the references to the secrets of all destinations and databases, with paths resolved against `directory`.
     pub fn references(&self, directory: &Path) -> Vec<SecretRef> {
-        let of_destinations = self
+        let destination_references = self
             .all_destinations()
-            .flat_map(|declared| declared.written.references());
-        let of_databases = self.databases.values().flat_map(Database::references);
-        of_destinations
-            .chain(of_databases)
+            .flat_map(|declared| declared.section.references());
+        let database_references = self.databases.values().flat_map(Database::references);
+        destination_references
+            .chain(database_references)
             .map(|secret| secret.below(directory))
             .collect()
     }
@@ -142,7 +145,7 @@ pub(super) struct DeclaredDestination<'a> {
     pub name: String,
     pub at: KeyPath,
     pub tenant: Option<&'a str>,
-    pub written: &'a Destination,
+    pub section: &'a Destination,
 }
 
 impl Shape for File {
@@ -422,12 +425,16 @@ pub struct Retry {
 
 impl Default for Retry {
     fn default() -> Self {
-        let Backoff { first, most, .. } = Backoff::default();
+        let Backoff {
+            first,
+            most: max_delay,
+            ..
+        } = Backoff::default();
         Self {
             attempts: None,
             max_age: None,
             first,
-            most,
+            most: max_delay,
         }
     }
 }

@@ -68,7 +68,7 @@ struct GatewayFile {
 impl GatewayFile {
     /// Reads the file, and ignores its problems.
     fn read(path: &Path) -> Option<Self> {
-        Some(Document::read(path, &ProcessEnvironment, &mut Problems::of(path))?.1)
+        Some(Document::read(path, &ProcessEnvironment, &mut Problems::for_file(path))?.1)
     }
 
     /// Separates the gateway's own sections from those that a `worker.toml` has too.
@@ -259,8 +259,8 @@ pub fn load(path: &Path, to: &DestinationFlags<'_>) -> Result<Loaded, Problems> 
     let loaded = load_with(path, to, RequestMode::default(), false)?;
     if loaded.settings.1.aws_proxy.is_some() {
         let mut problems = loaded.problems;
-        let what = "this key is not supported by `gateway::load`";
-        problems.add(Problem::error(KeyPath::new(&["aws", "proxy"]), what));
+        let message = "this key is not supported by `gateway::load`";
+        problems.add(Problem::error(KeyPath::new(&["aws", "proxy"]), message));
         return Err(problems);
     }
     Ok(loaded.map(|(worker, _)| worker))
@@ -299,13 +299,13 @@ pub(crate) fn load_with(
                 _ => "--to",
             }])
         };
-        let written = written(to, request, &flag("secrets"), loader);
+        let section = destination_from_flags(to, request, &flag("secrets"), loader);
         let backoff = Backoff::default();
         let destination = if hookgate_postgres::is_url(to.url) {
             let database = loader.take(&flag("url"), database::of_flag(to.url));
-            destination::postgres((NAME, &written), database, backoff.attempts, flag, loader)
+            destination::postgres((NAME, &section), database, backoff.attempts, flag, loader)
         } else {
-            super::http::read(&written, &Retry::default(), flag, loader)
+            super::http::read(&section, &Retry::default(), flag, loader)
         };
         let limits = Limits::default();
         let (queue, dead_letters, key) = queues(queue, aws, limits.visibility, loader)?;
@@ -346,10 +346,10 @@ fn queues(
             (at(&events), Some(at(&dead)), Some(key))
         }
         QueueKind::Sqs => {
-            let what = "`--to` reads only one queue\nhint: add a destination to this file, and run `hookgate serve`";
-            loader.refuse(
+            let message = "`--to` reads only one queue\nhint: add a destination to this file, and run `hookgate serve`";
+            loader.reject(
                 KeyPath::new(&["queue", "sqs", "separate"]),
-                queue.sqs.separate.map(|_| what),
+                queue.sqs.separate.map(|_| message),
             );
             let key = KeyPath::new(&["queue", "sqs", "url"]);
             let url = loader.take(
@@ -359,32 +359,32 @@ fn queues(
                     .url
                     .ok_or("this key is required\nhint: set it to the queue's URL"),
             )?;
-            loader.refuse(key, bounds::queue_url(&url));
+            loader.reject(key, bounds::queue_url(&url));
             let region = aws.region.or_else(|| QueueSettings::ambient_region(&url));
             (at(&url).with(region, aws.endpoint), None, None)
         }
         QueueKind::Memory => {
-            let what = "an in-memory queue cannot be consumed\nhint: remove this key to use the embedded queue";
-            loader.error(KeyPath::new(&["queue", "kind"]), what);
+            let message = "an in-memory queue cannot be consumed\nhint: remove this key to use the embedded queue";
+            loader.error(KeyPath::new(&["queue", "kind"]), message);
             return None;
         }
     })
 }
 
 /// Converts the command-line flags to the equivalent `[destinations.NAME]` section.
-fn written(
+fn destination_from_flags(
     to: &DestinationFlags<'_>,
     request: RequestMode,
     secret_flag: &KeyPath,
     loader: &mut Loader<'_>,
 ) -> Destination {
-    let here = std::env::current_dir().unwrap_or_default();
+    let current_dir = std::env::current_dir().unwrap_or_default();
     let secrets = to.secrets.iter().filter_map(|text| {
-        let place = SecretRef::parse(text).ok_or(
+        let secret_ref = SecretRef::parse(text).ok_or(
             "the value must be a secret reference: `env:NAME`, `file:PATH`, \
             `secretsmanager:NAME` or `ssm:NAME`",
         );
-        Some(loader.take(secret_flag, place)?.below(&here))
+        Some(loader.take(secret_flag, secret_ref)?.below(&current_dir))
     });
     Destination {
         url: (!hookgate_postgres::is_url(to.url)).then(|| to.url.to_owned()),
@@ -419,18 +419,20 @@ fn listener(
     }
     let at = at.then("access_keys");
     let keys = &listen.access_keys;
-    let readable = keys.iter().find(|(_, place)| {
-        place
+    let readable = keys.iter().find(|(_, secret_ref)| {
+        secret_ref
             .below(loader.directory)
             .read(&ProcessEnvironment)
             .is_ok()
     });
     // A key in AWS costs a request, so only one is tried: the one named `worker`, or else the first.
-    let in_aws = keys.iter().filter(|(_, place)| place.at_aws().is_some());
+    let in_aws = keys
+        .iter()
+        .filter(|(_, secret_ref)| secret_ref.at_aws().is_some());
     let readable = readable.or_else(|| in_aws.min_by_key(|(id, _)| *id != "worker"));
     let none = "no access key has a readable secret\n\
         hint: create a key with `hookgate queue keys new`; for `env:NAME`, also set the variable for the worker";
-    let (id, place) = loader.take(&at, readable.ok_or(none))?;
-    let key = loader.access_key(&at.then(id), id, place)?;
+    let (id, secret_ref) = loader.take(&at, readable.ok_or(none))?;
+    let key = loader.access_key(&at.then(id), id, secret_ref)?;
     Some((listen.urls(), key))
 }

@@ -14,38 +14,38 @@ use crate::config::bounds;
 /// Below this size, the empty tables of the partitions would take much of the space.
 const MIN_SIZE: usize = 16 << 20;
 
-fn retention(written: &History) -> Retention {
+fn retention(section: &History) -> Retention {
     Retention {
-        max_age: written.retention,
-        max_size: written.max_size.0 as u64,
+        max_age: section.retention,
+        max_size: section.max_size.0 as u64,
     }
 }
 
 /// Returns `None` if there is no such section, or if a secret of its database is unusable or skipped.
 pub(super) fn read(file: &File, loader: &mut Loader<'_>) -> Option<HistorySettings> {
-    let written = file.history.as_ref()?;
+    let section = file.history.as_ref()?;
     let at = |key| KeyPath::new(&["history", key]);
-    loader.refuse(at("retention"), bounds::not_zero(&written.retention));
-    loader.refuse(
+    loader.reject(at("retention"), bounds::not_zero(&section.retention));
+    loader.reject(
         at("max_size"),
-        (written.max_size.0 < MIN_SIZE).then_some("the value must be at least \"16MiB\""),
+        (section.max_size.0 < MIN_SIZE).then_some("the value must be at least \"16MiB\""),
     );
-    let is_empty = written
+    let is_empty = section
         .path
         .as_ref()
         .is_some_and(|path| path.as_os_str().is_empty());
-    loader.refuse(at("path"), is_empty.then_some("the path must not be empty"));
-    let location = match &written.database {
-        None => Location::Directory(written.directory(loader.directory)?),
+    loader.reject(at("path"), is_empty.then_some("the path must not be empty"));
+    let location = match &section.database {
+        None => Location::Directory(section.directory(loader.directory)?),
         Some(name) => {
             let both = "this key cannot be combined with `history.path`\nhint: set only one of the two keys";
-            loader.refuse(at("database"), written.path.as_ref().map(|_| both));
+            loader.reject(at("database"), section.path.as_ref().map(|_| both));
             database::store(file, name, "history", &at("database"), loader)?
         }
     };
     Some(HistorySettings {
         location,
-        retention: retention(written),
+        retention: retention(section),
     })
 }
 
@@ -61,7 +61,7 @@ pub(super) fn read_or_unavailable(file: &File, loader: &mut Loader<'_>) -> Optio
 }
 
 /// Returns settings for a database whose secrets are unusable. Recording then fails as it does during an outage.
-pub(super) fn unavailable(written: &History) -> HistorySettings {
+pub(super) fn unavailable(section: &History) -> HistorySettings {
     let connect =
         || Box::pin(async { Err("the secrets of its database cannot be used".to_owned()) }) as _;
     HistorySettings {
@@ -69,7 +69,7 @@ pub(super) fn unavailable(written: &History) -> HistorySettings {
             schema: String::new(),
             connect: Arc::new(connect),
         },
-        retention: retention(written),
+        retention: retention(section),
     }
 }
 

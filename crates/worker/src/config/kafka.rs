@@ -20,7 +20,7 @@ const METADATA_MAX_AGE: Duration = Duration::from_secs(60);
 /// lacks them and must not be run.
 pub(super) fn read(
     table: &KafkaTable,
-    written: &Written,
+    section: &Written,
     at: &KeyPath,
     loader: &mut Loader<'_>,
 ) -> Option<Kafka> {
@@ -38,13 +38,13 @@ pub(super) fn read(
         topic: topic?,
         tls,
         sasl,
-        timeout: written.timeout,
-        connect_timeout: written.connect_timeout,
+        timeout: section.timeout,
+        connect_timeout: section.connect_timeout,
         metadata_max_age: METADATA_MAX_AGE,
     };
     Some(Kafka::new(
         settings,
-        Pace::new(written.max_concurrent, 0).with_interval(written.interval()),
+        Pace::new(section.max_concurrent, 0).with_interval(section.interval()),
     ))
 }
 
@@ -67,7 +67,7 @@ fn tls(table: &KafkaTable, at: &KeyPath, loader: &mut Loader<'_>) -> Option<Arc<
             ("client_key", &table.client_key),
         ] {
             let unused = "this key cannot be combined with `tls = false`\nhint: remove one of them";
-            loader.refuse(at.then(key), value.is_some().then_some(unused));
+            loader.reject(at.then(key), value.is_some().then_some(unused));
         }
         return None;
     }
@@ -89,7 +89,7 @@ fn sasl(table: &KafkaTable, at: &KeyPath, loader: &mut Loader<'_>) -> Option<Cre
         Some(name) => Mechanism::from_name(name).ok_or("this mechanism is not supported"),
     };
     let hint = "use \"plain\", \"scram-sha-256\" or \"scram-sha-512\"";
-    let mechanism = mechanism.map_err(|what| format!("{what}\nhint: {hint}"));
+    let mechanism = mechanism.map_err(|message| format!("{message}\nhint: {hint}"));
     let mechanism = loader.take(&at.then("sasl_mechanism"), mechanism);
     if mechanism == Some(Mechanism::Plain) && table.tls == Some(false) {
         loader.warn(

@@ -45,7 +45,7 @@ pub(super) struct Loader<'a> {
     pub fingerprint: Fingerprint,
     problems: Vec<Problem>,
     /// A database is validated once for each section that uses it, so the same problem can be found repeatedly.
-    known: HashSet<Problem>,
+    seen_problems: HashSet<Problem>,
 }
 
 /// Computes the SHA-256 digest of values that implement `Hash`.
@@ -84,7 +84,7 @@ impl<'a> Loader<'a> {
             first_error: None,
             fingerprint: Fingerprint::default(),
             problems: Vec::new(),
-            known: HashSet::new(),
+            seen_problems: HashSet::new(),
         }
     }
 
@@ -98,7 +98,7 @@ impl<'a> Loader<'a> {
         path: &Path,
         make: impl FnOnce(F, &mut Loader<'_>) -> Option<T>,
     ) -> Result<Loaded<T>, Problems> {
-        let mut problems = Problems::of(path);
+        let mut problems = Problems::for_file(path);
         let Some((document, file)) = Document::read(path, &ProcessEnvironment, &mut problems)
         else {
             return Err(problems);
@@ -119,25 +119,25 @@ impl<'a> Loader<'a> {
         }
     }
 
-    pub fn error(&mut self, at: KeyPath, what: impl Into<String>) {
-        self.add(Problem::error(at, what));
+    pub fn error(&mut self, at: KeyPath, message: impl Into<String>) {
+        self.add(Problem::error(at, message));
     }
 
     pub fn add(&mut self, problem: Problem) {
         if problem.severity == Severity::Error {
             self.first_error.get_or_insert_with(|| problem.to_string());
         }
-        if self.known.insert(problem.clone()) {
+        if self.seen_problems.insert(problem.clone()) {
             self.problems.push(problem);
         }
     }
 
     /// Calls `read`, and reports the errors that it finds as warnings.
     pub fn with_warnings<T>(&mut self, read: impl FnOnce(&mut Self) -> T) -> T {
-        let known = self.problems.len();
+        let previous_count = self.problems.len();
         let first_error = self.first_error.clone();
         let value = read(self);
-        for problem in self.problems[known..]
+        for problem in self.problems[previous_count..]
             .iter_mut()
             .filter(|problem| problem.severity == Severity::Error)
         {
@@ -147,95 +147,100 @@ impl<'a> Loader<'a> {
         value
     }
 
-    pub fn warn(&mut self, at: KeyPath, what: impl Into<String>) {
-        self.add(Problem::warning(at, what));
+    pub fn warn(&mut self, at: KeyPath, message: impl Into<String>) {
+        self.add(Problem::warning(at, message));
     }
 
-    /// Records an error if `wrong` contains a message.
-    pub fn refuse(&mut self, at: KeyPath, wrong: Option<&str>) {
-        if let Some(what) = wrong {
-            self.error(at, what);
+    /// Records an error if `message` contains a message.
+    pub fn reject(&mut self, at: KeyPath, message: Option<&str>) {
+        if let Some(description) = message {
+            self.error(at, description);
         }
     }
 
     /// Returns the `Ok` value, or records the error and returns `None`.
-    pub fn take<T>(&mut self, at: &KeyPath, made: Result<T, impl ToString>) -> Option<T> {
-        made.map_err(|what| self.error(at.clone(), what.to_string()))
+    pub fn take<T>(&mut self, at: &KeyPath, result: Result<T, impl ToString>) -> Option<T> {
+        result
+            .map_err(|message| self.error(at.clone(), message.to_string()))
             .ok()
     }
 
     /// Resolves a secret reference. Warns if the value contains characters that an editor or a shell probably added.
-    pub fn secret(&mut self, at: &KeyPath, place: &SecretRef) -> Option<SecretValue> {
-        let value = self.read(at, place)?;
-        self.lint(at, place, &value);
+    pub fn secret(&mut self, at: &KeyPath, secret_ref: &SecretRef) -> Option<SecretValue> {
+        let value = self.read(at, secret_ref)?;
+        self.lint(at, secret_ref, &value);
         Some(value)
     }
 
     /// Like [`Self::secret`], but keeps the trailing newline of a variable. See [`SecretValue::verbatim`].
-    pub fn password(&mut self, at: &KeyPath, place: &SecretRef) -> Option<SecretValue> {
-        let value = self.read(at, place)?.verbatim();
-        self.lint(at, place, &value);
+    pub fn password(&mut self, at: &KeyPath, secret_ref: &SecretRef) -> Option<SecretValue> {
+        let value = self.read(at, secret_ref)?.verbatim();
+        self.lint(at, secret_ref, &value);
         Some(value)
     }
 
     /// Reads a signing secret. Returns an empty list if the secret is unusable.
-    pub fn signing_secrets(&mut self, at: &KeyPath, place: &SecretRef) -> Vec<Secret> {
-        let value = self.secret(at, place);
+    pub fn signing_secrets(&mut self, at: &KeyPath, secret_ref: &SecretRef) -> Vec<Secret> {
+        let value = self.secret(at, secret_ref);
         let secrets = value.and_then(|value| self.take(at, decode_signing_secrets(&value)));
         secrets.unwrap_or_default()
     }
 
-    fn lint(&mut self, at: &KeyPath, place: &SecretRef, value: &SecretValue) {
-        if let Some(oddity) = value.oddity() {
+    fn lint(&mut self, at: &KeyPath, secret_ref: &SecretRef, value: &SecretValue) {
+        if let Some(oddity) = value.lint_warning() {
             let hint = "save only the secret itself, encoded as UTF-8";
             self.warn(
                 at.clone(),
-                format!("{place} looks wrong: {oddity}\nhint: {hint}"),
+                format!("{secret_ref} looks wrong: {oddity}\nhint: {hint}"),
             );
         }
     }
 
     /// Reads a secret from wherever its reference points.
-    pub fn read(&mut self, at: &KeyPath, place: &SecretRef) -> Option<SecretValue> {
-        let value = match (&self.secrets, place.at_aws()) {
+    pub fn read(&mut self, at: &KeyPath, secret_ref: &SecretRef) -> Option<SecretValue> {
+        let value = match (&self.secrets, secret_ref.at_aws()) {
             (SecretSource::Skip | SecretSource::Preview, _) => return None,
-            (SecretSource::Given(environment), _) => place.below(self.directory).read(*environment),
+            (SecretSource::Given(environment), _) => {
+                secret_ref.below(self.directory).read(*environment)
+            }
             (SecretSource::Offline, Some(_)) => {
-                let problem =
-                    Problem::warning(at.clone(), format!("{place} is not read with `--offline`"));
+                let problem = Problem::warning(
+                    at.clone(),
+                    format!("{secret_ref} is not read with `--offline`"),
+                );
                 self.add(Problem {
                     severity: Severity::Note,
                     ..problem
                 });
                 return None;
             }
-            (SecretSource::Fetch, Some(secret)) => self.fetch(place, secret),
-            (_, None) => place.below(self.directory).read(&ProcessEnvironment),
+            (SecretSource::Fetch, Some(secret)) => self.fetch(secret_ref, secret),
+            (_, None) => secret_ref.below(self.directory).read(&ProcessEnvironment),
         };
         let value = self.take(at, value)?;
         value.expose().hash(&mut self.fingerprint);
         Some(value)
     }
 
-    fn fetch(&mut self, place: &SecretRef, secret: &AwsSecret) -> Result<SecretValue, String> {
+    fn fetch(&mut self, secret_ref: &SecretRef, secret: &AwsSecret) -> Result<SecretValue, String> {
         let cache = &mut self.aws_secrets;
         let aws = &self.aws;
         // During an outage, wait for one timeout instead of one for each secret.
         if cache.get(secret).is_none() && !cache.is_unreachable() {
             // Use another thread, because a library user may call this from an async task, where the cache's runtime
             // cannot block.
-            std::thread::scope(|scope| drop(scope.spawn(|| cache.fetch(aws, None, [place]))));
+            std::thread::scope(|scope| drop(scope.spawn(|| cache.fetch(aws, None, [secret_ref]))));
         }
         let skipped = || Err("AWS was unreachable for an earlier secret".into());
         let value = cache.get(secret).unwrap_or_else(skipped);
-        value.map_err(|reason| format!("cannot read {place}: {reason}"))
+        value.map_err(|reason| format!("cannot read {secret_ref}: {reason}"))
     }
 
     /// Reads a destination's `proxy` key.
     pub fn proxy(&mut self, at: &KeyPath, text: &str) -> Option<Proxy> {
         let proxy = match SecretRef::parse(text) {
-            Some(place) => Proxy::parse(
-                &String::from_utf8_lossy(self.read(at, &place)?.expose()),
+            Some(secret_ref) => Proxy::parse(
+                &String::from_utf8_lossy(self.read(at, &secret_ref)?.expose()),
                 &ProcessEnvironment,
             ),
             None => Proxy::parse(text, &ProcessEnvironment),
@@ -262,8 +267,13 @@ impl<'a> Loader<'a> {
         Some(proxy)
     }
 
-    pub fn access_key(&mut self, at: &KeyPath, id: &str, place: &SecretRef) -> Option<AccessKey> {
-        let value = self.password(at, place)?;
+    pub fn access_key(
+        &mut self,
+        at: &KeyPath,
+        id: &str,
+        secret_ref: &SecretRef,
+    ) -> Option<AccessKey> {
+        let value = self.password(at, secret_ref)?;
         let text = std::str::from_utf8(value.expose()).map_err(|_| "the secret is not valid UTF-8");
         Some(AccessKey {
             id: id.to_owned(),
@@ -275,11 +285,11 @@ impl<'a> Loader<'a> {
 /// Decodes a signing secret. A variable that ends in a newline yields one secret with the newline and one without it,
 /// if both are valid, because the receiver may verify with either.
 fn decode_signing_secrets(value: &SecretValue) -> Result<Vec<Secret>, String> {
-    let whole = value.with_newline();
-    let whole = whole.and_then(|whole| Secret::new(whole.expose()).ok());
-    match (whole, Secret::new(value.expose())) {
+    let untrimmed = value.with_newline();
+    let untrimmed = untrimmed.and_then(|untrimmed| Secret::new(untrimmed.expose()).ok());
+    match (untrimmed, Secret::new(value.expose())) {
         (None, Err(error)) => Err(error.to_string()),
-        (whole, trimmed) => Ok(whole.into_iter().chain(trimmed.ok()).collect()),
+        (untrimmed, trimmed) => Ok(untrimmed.into_iter().chain(trimmed.ok()).collect()),
     }
 }
 

@@ -19,31 +19,31 @@ use super::{access_key, database, destination};
 
 pub(super) fn read(
     file: &File,
-    (written, merge): (&Written, &Table),
+    (section, merge): (&Written, &Table),
     destination: &KeyPath,
     loader: &mut Loader<'_>,
 ) -> Option<Destination<ConfiguredDestination>> {
     let at = &destination.then("merge");
-    let limits = destination::limits(written, |key| destination.then(key), loader);
-    destination::refuse_others(
+    let limits = destination::limits(section, |key| destination.then(key), loader);
+    destination::reject_inapplicable_keys(
         destination::MERGE,
-        written,
+        section,
         |key| destination.then(key),
         loader,
     );
-    refuse_misplaced(merge, at, loader);
+    reject_misplaced(merge, at, loader);
     let is_within = (1..=100_000).contains(&merge.max_events);
-    loader.refuse(
+    loader.reject(
         at.then("max_events"),
         (!is_within).then_some("the value must be between 1 and 100000"),
     );
     let long = "the value must not exceed 1 minute, because each waiting event blocks its key";
-    loader.refuse(
+    loader.reject(
         at.then("linger"),
         (merge.linger.as_millis() > 60_000).then_some(long),
     );
     let table = loader.take(&at.then("table"), table_name(&merge.table))?;
-    let (target, statements) = match (&written.database, &merge.duckdb, &merge.stage) {
+    let (target, statements) = match (&section.database, &merge.duckdb, &merge.stage) {
         (Some(name), None, None) => {
             let settings = database::named(file, name, destination.then("database"), loader)?;
             (
@@ -68,9 +68,9 @@ pub(super) fn read(
         }
         (None, None, Some(url)) => stage(url, merge, table, at, loader)?,
         _ => {
-            let what = "exactly one merge target is required\n\
+            let message = "exactly one merge target is required\n\
                 hint: set one of the destination's `database`, `merge.duckdb` or `merge.stage`";
-            loader.error(at.clone(), what);
+            loader.error(at.clone(), message);
             return None;
         }
     };
@@ -79,8 +79,8 @@ pub(super) fn read(
         statements,
         max_events: merge.max_events,
         linger: merge.linger,
-        timeout: written.timeout,
-        interval: written.interval(),
+        timeout: section.timeout,
+        interval: section.interval(),
     });
     Some(Destination {
         call: ConfiguredDestination::Merge(Box::new(call)),
@@ -88,10 +88,10 @@ pub(super) fn read(
     })
 }
 
-fn refuse_misplaced(merge: &Table, at: &KeyPath, loader: &mut Loader<'_>) {
+fn reject_misplaced(merge: &Table, at: &KeyPath, loader: &mut Loader<'_>) {
     let duckdb = ("duckdb", merge.duckdb.is_some());
     let stage = ("stage", merge.stage.is_some());
-    for (key, is_given, (needed, is_there)) in [
+    for (key, is_set, (needed, is_present)) in [
         ("program", merge.program.is_some(), duckdb),
         ("warehouse", merge.warehouse.is_some(), stage),
         ("region", merge.region.is_some(), stage),
@@ -99,7 +99,7 @@ fn refuse_misplaced(merge: &Table, at: &KeyPath, loader: &mut Loader<'_>) {
         ("access_key", merge.access_key.is_some(), stage),
         ("secret", merge.secret.is_some(), stage),
     ] {
-        if is_given && !is_there {
+        if is_set && !is_present {
             loader.error(
                 at.then(key),
                 format!("this key requires `merge.{needed}`\nhint: remove this key"),
@@ -128,7 +128,7 @@ fn stage(
     // The credentials in the environment are for AWS and must not be sent to Google.
     let keyless = "this key is required for gs://\n\
         hint: create a Cloud Storage HMAC key, and set `access_key` and `secret`";
-    loader.refuse(
+    loader.reject(
         at.then("access_key"),
         (location.is_google && merge.access_key.is_none()).then_some(keyless),
     );

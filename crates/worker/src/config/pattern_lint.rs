@@ -1,7 +1,7 @@
 //! Warns of a route's patterns and filters that cannot match, whichever sources exist.
 
 use hookgate_config::problem::KeyPath;
-use hookgate_delivery::pattern::fits;
+use hookgate_delivery::pattern::matches_pattern;
 use hookgate_engine::notify::notification::NotificationKind;
 use hookgate_engine::reshape::script::Script;
 use hookgate_engine::routing::route::{LIST_SEPARATOR, NOTIFICATION_PREFIX, Route, SYSTEM};
@@ -84,8 +84,8 @@ pub(super) fn impossible_comparison(route: &Route, kind: &str) -> Option<String>
         Some("a comparison has no wildcard, so use `event.type.startswith(…)`".into())
     } else if impossible_type(kind).is_some() {
         Some("compare the whole type, as in 'github.push' or 'github.issues.opened'".into())
-    } else if kind.starts_with(NOTIFICATION_PREFIX) && !route.fits_type(SYSTEM, kind)
-        || !route.fits_type("", kind)
+    } else if kind.starts_with(NOTIFICATION_PREFIX) && !route.matches_type(SYSTEM, kind)
+        || !route.matches_type("", kind)
     {
         Some("add it to the route's `type`".into())
     } else {
@@ -120,10 +120,9 @@ fn list_hint(pattern: &str) -> Option<String> {
 
 fn impossible_notification(pattern: &str) -> Option<String> {
     let types = NotificationKind::TYPES;
-    (pattern.starts_with(NOTIFICATION_PREFIX) && !types.iter().any(|kind| fits(pattern, kind)))
-        .then(|| {
-            list_hint(pattern).unwrap_or_else(|| format!("the types are {}", types.join(", ")))
-        })
+    (pattern.starts_with(NOTIFICATION_PREFIX)
+        && !types.iter().any(|kind| matches_pattern(pattern, kind)))
+    .then(|| list_hint(pattern).unwrap_or_else(|| format!("the types are {}", types.join(", "))))
 }
 
 /// Returns a hint if a pattern for providers' types is a mistake.

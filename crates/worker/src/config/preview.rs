@@ -16,15 +16,15 @@ impl WorkerSections {
         api_tenant: Option<Tenant>,
         audience: Audience,
     ) -> Previewer {
-        let of_api = api_tenant.map(|settings| self.tenant_file(tenant, settings));
-        let own = of_api.as_ref().unwrap_or(&self.file);
+        let api_file = api_tenant.map(|settings| self.tenant_file(tenant, settings));
+        let tenant_file = api_file.as_ref().unwrap_or(&self.file);
         let loader = &mut self.loader(SecretSource::Preview);
         let mut lists = vec![(false, routes::global(&self.file, loader), &self.file.routes)];
-        if let Some(of) = own.tenants.get(tenant) {
+        if let Some(tenant_section) = tenant_file.tenants.get(tenant) {
             lists.push((
                 true,
-                routes::of_tenant(own, Some(&self.file), tenant, loader),
-                &of.routes,
+                routes::for_tenant(tenant_file, Some(&self.file), tenant, loader),
+                &tenant_section.routes,
             ));
         }
         let all: Vec<_> = lists
@@ -33,7 +33,7 @@ impl WorkerSections {
             .cloned()
             .collect();
         let mut previewer = Previewer {
-            index: routes::index(own, &all),
+            index: routes::index(tenant_file, &all),
             ..Previewer::default()
         };
         lists.retain(|(is_owned, ..)| *is_owned || audience != Audience::Tenant);
@@ -49,7 +49,7 @@ impl WorkerSections {
                 });
             }
         }
-        for file in of_api.iter().chain([&self.file]) {
+        for file in api_file.iter().chain([&self.file]) {
             for declared in file.all_destinations() {
                 if declared
                     .tenant
@@ -69,7 +69,7 @@ impl WorkerSections {
         declared: &DeclaredDestination<'_>,
         audience: Audience,
     ) -> PreviewedDestination {
-        let written = declared.written;
+        let written = declared.section;
         let loader = &mut self.loader(SecretSource::Preview);
         let hides_settings = audience != Audience::Operator && !file.is_api_tenant;
         let fixed = written

@@ -43,6 +43,6 @@ fn every_key_is_in_the_reference_with_its_default() {
 }
 
 #[test]
-fn the_references_example_is_a_configuration() {
+fn the_example_in_the_reference_is_a_valid_configuration() {
     super::tests::loaded(worker_example(), &[]).unwrap();
 }

@@ -7,74 +7,62 @@ use tokio_util::sync::CancellationToken;
 
 use super::file::{File, Outbox};
 use super::loader::Loader;
-use super::{backoff, database, destination, refuse_unused};
+use super::{backoff, database, destination, reject_unused};
 use crate::relay::{self, DestinationLimits, Relay};
 
 /// The maximum number of outbox rows held in memory per destination. Each row can be up to 1 MiB.
-const MAX_AT_ONCE: usize = 1_000;
+const MAX_CONCURRENCY: usize = 1_000;
 
 pub(super) fn read(file: &File, outbox: &Outbox, loader: &mut Loader<'_>) -> Option<Relay> {
     let at = |key| KeyPath::new(&["outbox", key]);
-    let parking = &file.parking;
-    for (table, is_given) in [
-        ("queue", file.queue.url.is_some()),
-        ("routes", !file.routes.is_empty()),
-        ("tenants", !file.tenants.is_empty()),
-        (
-            "parking",
-            parking.path.is_some() || parking.table.is_some() || parking.database.is_some(),
-        ),
-    ] {
-        let what = "this section is only for workers, but a file with [outbox] configures a relay\n\
-             hint: use separate files for the worker and the relay";
-        loader.refuse(KeyPath::new(&[table]), is_given.then_some(what));
-    }
+    reject_worker_sections(file, loader);
     let none = "no destinations are configured\n\
         hint: add [destinations.NAME] for each value in the outbox's `destination` column";
-    loader.refuse(
+    loader.reject(
         KeyPath::new(&["destinations"]),
         file.destinations.is_empty().then_some(none),
     );
     let is_within = (1..=60_000).contains(&outbox.poll.as_millis());
-    loader.refuse(
+    loader.reject(
         at("poll"),
         (!is_within).then_some("the value must be between 1 ms and 1 minute"),
     );
 
-    super::reshape::refuse_all(
+    super::reshape::reject_all(
         file,
         "this key is only for workers, but a file with [outbox] configures a relay",
         loader,
     );
     let mut destinations = Destinations::new();
     let mut lanes = Vec::new();
-    for (name, written) in &file.destinations {
+    for (name, section) in &file.destinations {
         let at = |key: &str| KeyPath::new(&["destinations", name, key]);
         let many = "the value must not exceed 1000\nhint: lower the value and run more relays";
-        loader.refuse(
+        loader.reject(
             at("max_concurrent"),
-            (written.max_concurrent > MAX_AT_ONCE).then_some(many),
+            (section.max_concurrent > MAX_CONCURRENCY).then_some(many),
         );
-        let made = match (&written.database, &written.queue) {
+        let result = match (&section.database, &section.queue) {
             (Some(_), _) => {
-                let what = "a relay sends only to HTTP and SQS\nhint: set `url` or `queue` instead";
-                loader.error(at("database"), what);
+                let message =
+                    "a relay sends only to HTTP and SQS\nhint: set `url` or `queue` instead";
+                loader.error(at("database"), message);
                 None
             }
             (None, Some(url)) => Some(destination::queue(
                 (url, None),
-                written,
+                section,
                 file.retry.attempts(),
                 at,
                 loader,
             )),
-            (None, None) => super::http::read(written, &file.retry, at, loader),
+            (None, None) => super::http::read(section, &file.retry, at, loader),
         };
-        destinations.extend(made.map(|made| (name.clone(), made)));
+        destinations.extend(result.map(|result| (name.clone(), result)));
         lanes.push(DestinationLimits {
             name: name.as_str().into(),
-            at_once: written.max_concurrent,
-            timeout: written.timeout,
+            max_concurrent: section.max_concurrent,
+            timeout: section.timeout,
         });
     }
     let access = super::admin::access(&file.admin, loader);
@@ -82,7 +70,7 @@ pub(super) fn read(file: &File, outbox: &Outbox, loader: &mut Loader<'_>) -> Opt
     let missing = "this key is required\n\
         hint: set it to the name of the database in [databases] that contains the outbox";
     let named = loader.take(&at("database"), outbox.database.as_ref().ok_or(missing))?;
-    refuse_unused(file, loader);
+    reject_unused(file, loader);
     Some(Relay {
         outbox: relay::Outbox::new(database::named(file, named, at("database"), loader)?),
         poll: outbox.poll,
@@ -95,4 +83,21 @@ pub(super) fn read(file: &File, outbox: &Outbox, loader: &mut Loader<'_>) -> Opt
         telemetry: Telemetry::default(),
         stop: CancellationToken::new(),
     })
+}
+
+fn reject_worker_sections(file: &File, loader: &mut Loader<'_>) {
+    let parking = &file.parking;
+    for (table, is_set) in [
+        ("queue", file.queue.url.is_some()),
+        ("routes", !file.routes.is_empty()),
+        ("tenants", !file.tenants.is_empty()),
+        (
+            "parking",
+            parking.path.is_some() || parking.table.is_some() || parking.database.is_some(),
+        ),
+    ] {
+        let message = "this section is only for workers, but a file with [outbox] configures a relay\n\
+             hint: use separate files for the worker and the relay";
+        loader.reject(KeyPath::new(&[table]), is_set.then_some(message));
+    }
 }

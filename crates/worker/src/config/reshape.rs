@@ -62,16 +62,16 @@ pub(super) fn script(
 }
 
 /// Reports each filter and each step as an error, for a program that would ignore it.
-pub(super) fn refuse_all(file: &File, what: &str, loader: &mut Loader<'_>) {
+pub(super) fn reject_all(file: &File, message: &str, loader: &mut Loader<'_>) {
     for declared in file.all_destinations() {
-        for key in declared.written.engine_keys() {
-            loader.error(declared.at.then(key), what);
+        for key in declared.section.engine_keys() {
+            loader.error(declared.at.then(key), message);
         }
     }
     let owned = file
         .tenants
         .iter()
-        .map(|(tenant, of)| (Some(&**tenant), &of.routes));
+        .map(|(tenant, tenant_section)| (Some(&**tenant), &tenant_section.routes));
     for (owner, routes) in owned.chain([(None, &file.routes)]) {
         for (index, _) in routes
             .iter()
@@ -80,7 +80,7 @@ pub(super) fn refuse_all(file: &File, what: &str, loader: &mut Loader<'_>) {
         {
             loader.error(
                 table_of(owner).then("routes").element(index).then("when"),
-                what,
+                message,
             );
         }
     }
@@ -89,26 +89,26 @@ pub(super) fn refuse_all(file: &File, what: &str, loader: &mut Loader<'_>) {
 /// Returns `None` if the destination gets events unchanged. A step that has an error is left out, and the error is recorded.
 pub(super) fn read(
     file: &File,
-    written: &Written,
+    section: &Written,
     at: &KeyPath,
     loader: &mut Loader<'_>,
 ) -> Option<Box<Reshaper>> {
-    let is_unused = written.transform.is_none() && !written.transform_options.0.is_empty();
-    loader.refuse(
+    let is_unused = section.transform.is_none() && !section.transform_options.0.is_empty();
+    loader.reject(
         at.then("transform_options"),
         is_unused.then_some("this key requires `transform`"),
     );
-    written.reshape_keys().next()?;
+    section.reshape_keys().next()?;
     Some(Box::new(Reshaper {
-        refetch: written
+        refetch: section
             .refetch
             .as_ref()
             .and_then(|table| refetch(file, table, &at.then("refetch"), loader)),
-        transform: transform(file, written, &at.then("transform"), loader),
-        template: written
+        transform: transform(file, section, &at.then("transform"), loader),
+        template: section
             .template
             .as_ref()
-            .map(|table| template(file, (written, table), &at.then("template"), loader))
+            .map(|table| template(file, (section, table), &at.then("template"), loader))
             .unwrap_or_default(),
     }))
 }
@@ -120,7 +120,7 @@ fn refetch(
     loader: &mut Loader<'_>,
 ) -> Option<Refetch> {
     let is_within = (1..=MAX_LARGE_BODY).contains(&table.max_body.0);
-    loader.refuse(
+    loader.reject(
         at.then("max_body"),
         (!is_within).then_some("the value must be between 1 byte and 32 MiB"),
     );
@@ -136,8 +136,8 @@ fn refetch(
     let parts = path_start
         .map(|start| url.split_at(start))
         .filter(|(origin, _)| !origin.contains('{'));
-    let wrong = "the URL needs a fixed scheme and host, followed by a path\nhint: write a URL such as \"https://api.example.com/events/{{ body.id }}\"";
-    let (origin, path) = loader.take(&at.then("url"), parts.ok_or(wrong))?;
+    let message = "the URL needs a fixed scheme and host, followed by a path\nhint: write a URL such as \"https://api.example.com/events/{{ body.id }}\"";
+    let (origin, path) = loader.take(&at.then("url"), parts.ok_or(message))?;
     let mut api = super::http::client(
         &table.as_destination(Some(origin)),
         &Retry::default(),
@@ -163,17 +163,17 @@ fn refetch(
 
 fn transform(
     file: &File,
-    written: &Written,
+    section: &Written,
     at: &KeyPath,
     loader: &mut Loader<'_>,
 ) -> Option<Script> {
-    let name = written.transform.as_ref()?.trim().to_ascii_lowercase();
+    let name = section.transform.as_ref()?.trim().to_ascii_lowercase();
     let guarded =
         "this key cannot be combined with `first_sequence`, because items have no sequence numbers";
-    loader.refuse(at.clone(), written.first_sequence.map(|_| guarded));
+    loader.reject(at.clone(), section.first_sequence.map(|_| guarded));
     let missing = "this program has no WebAssembly sandbox\nhint: move the destination to hookgate.toml, and run `hookgate serve --role worker`";
     let programs = loader.take(at, file.programs.as_ref().ok_or(missing))?;
-    let path = written
+    let path = section
         .transform_file()
         .map(|path| loader.directory.join(path));
     // Like a secret, the file needs to exist only on the machines that deliver.
@@ -185,7 +185,7 @@ fn transform(
         .map_or(TransformSource::BuiltIn(&name), TransformSource::File);
     let loaded = loader.take(
         at,
-        programs.transform(source, written.transform_options.json()),
+        programs.transform(source, section.transform_options.json()),
     )?;
     loaded.digest.hash(&mut loader.fingerprint);
     Some(Script {
@@ -208,7 +208,7 @@ fn body<'a>(
 ) -> Option<(&'a str, Format, &'static str)> {
     let [format, preset] = [&table.format, &table.preset]
         .map(|name| name.as_ref().map(|name| name.trim().to_ascii_lowercase()));
-    loader.refuse(
+    loader.reject(
         at.then("format"),
         (format.is_some() && table.body.is_none()).then_some("this key requires `body`"),
     );
@@ -235,7 +235,7 @@ fn body<'a>(
     let source = loader.take(&at.then("preset"), source)?;
     let is_misplaced =
         !table.secret_fields.is_empty() && (source.is_none() || format != Format::Json);
-    loader.refuse(
+    loader.reject(
         at.then("secret_fields"),
         is_misplaced.then_some("this key requires a `body` in JSON, or a `preset`"),
     );
@@ -244,12 +244,12 @@ fn body<'a>(
 
 fn header_name(
     name: &str,
-    written: &Written,
+    section: &Written,
     earlier: &RequestTemplate,
 ) -> Result<HeaderName, &'static str> {
     let name = HeaderName::try_from(name)
         .map_err(|_| "this is not a valid header name\nhint: use letters, digits and hyphens")?;
-    let mut fixed = written.headers.keys().chain(written.secret_headers.keys());
+    let mut fixed = section.headers.keys().chain(section.secret_headers.keys());
     if is_reserved(&name) {
         Err("only Hookgate can set this header\nhint: choose another name")
     } else if fixed.any(|other| is_same_name(&other.to_ascii_lowercase(), name.as_str()))
@@ -265,7 +265,7 @@ fn header_name(
 
 fn template(
     file: &File,
-    (written, table): (&Written, &TemplateTable),
+    (section, table): (&Written, &TemplateTable),
     at: &KeyPath,
     loader: &mut Loader<'_>,
 ) -> RequestTemplate {
@@ -277,25 +277,25 @@ fn template(
         ("headers", !table.headers.is_empty()),
         ("secret_fields", !table.secret_fields.is_empty()),
     ] {
-        loader.refuse(
+        loader.reject(
             at.then(key),
-            (is_set && written.url.is_none())
+            (is_set && section.url.is_none())
                 .then_some("this key applies only to HTTP destinations"),
         );
     }
     let mut template = RequestTemplate::default();
     if let Some((source, format, media_type)) = body(table, at, loader) {
-        let what =
+        let message =
             "a new body cannot be combined with `request = \"original\"`\nhint: remove one of them";
-        loader.refuse(
+        loader.reject(
             at.clone(),
-            (written.request == Some(RequestMode::Original)).then_some(what),
+            (section.request == Some(RequestMode::Original)).then_some(message),
         );
         template.body =
             compile(source, format, at.then("body"), loader).map(|script| (script, media_type));
     }
     if let Some(path) = &table.path {
-        loader.refuse(
+        loader.reject(
             at.then("path"),
             (!path.trim().starts_with(['/', '?']))
                 .then_some("the value must start with `/` or `?`"),
@@ -304,7 +304,7 @@ fn template(
     }
     for (name, source) in &table.headers {
         let at = at.then("headers").then(name);
-        let name = loader.take(&at, header_name(name, written, &template));
+        let name = loader.take(&at, header_name(name, section, &template));
         template
             .headers
             .extend(name.zip(compile(source, Format::Header, at, loader)));

@@ -4,7 +4,7 @@
 
 use std::collections::BTreeSet;
 
-use hookgate_delivery::pattern::fits;
+use hookgate_delivery::pattern::matches_pattern;
 use hookgate_engine::routing::route::{LIST_SEPARATOR, Route};
 
 use super::file::Tenant;
@@ -79,9 +79,11 @@ fn compare(first: &Route, second: &Route, relation: fn(&str, &str) -> bool) -> b
 /// Returns whether the patterns `outer` match every text that the patterns `inner` match.
 fn list_covers(outer: &str, inner: &str) -> bool {
     // Only a `*` of `outer` can match a `*` of `inner`.
-    inner
-        .split(LIST_SEPARATOR)
-        .all(|inner| outer.split(LIST_SEPARATOR).any(|outer| fits(outer, inner)))
+    inner.split(LIST_SEPARATOR).all(|inner| {
+        outer
+            .split(LIST_SEPARATOR)
+            .any(|outer| matches_pattern(outer, inner))
+    })
 }
 
 fn lists_overlap(first: &str, second: &str) -> bool {
@@ -94,17 +96,17 @@ fn lists_overlap(first: &str, second: &str) -> bool {
 
 /// Returns whether some text matches both patterns.
 fn overlaps(first: &str, second: &str) -> bool {
-    fn agree(mut pairs: impl Iterator<Item = (u8, u8)>) -> bool {
+    fn pairs_match(mut pairs: impl Iterator<Item = (u8, u8)>) -> bool {
         pairs
             .find(|&(a, b)| a != b || a == b'*')
             .is_none_or(|(a, b)| a == b'*' || b == b'*')
     }
     if first.contains('*') && second.contains('*') {
         // Only the text before the first `*` and after the last one can conflict.
-        agree(first.bytes().zip(second.bytes()))
-            && agree(first.bytes().rev().zip(second.bytes().rev()))
+        pairs_match(first.bytes().zip(second.bytes()))
+            && pairs_match(first.bytes().rev().zip(second.bytes().rev()))
     } else {
-        fits(first, second) || fits(second, first)
+        matches_pattern(first, second) || matches_pattern(second, first)
     }
 }
 

@@ -40,7 +40,7 @@ pub(super) fn read(file: &File, loader: &mut Loader<'_>) -> Vec<(KeyPath, Filter
 }
 
 /// Like [`read`], for a tenant that is not in the configuration file `outer`.
-pub(super) fn read_beside(
+pub(super) fn read_for_api_tenant(
     file: &File,
     outer: &File,
     loader: &mut Loader<'_>,
@@ -55,13 +55,16 @@ pub(super) fn read_beside(
 }
 
 /// Returns only a tenant's routes. `outer` is the configuration file, if the tenant is not in it.
-pub(super) fn of_tenant(
+pub(super) fn for_tenant(
     file: &File,
     outer: Option<&File>,
     tenant: &str,
     loader: &mut Loader<'_>,
 ) -> Vec<(KeyPath, FilteredRoute)> {
-    let list = file.tenants.get(tenant).map_or(&[][..], |of| &of.routes);
+    let list = file
+        .tenants
+        .get(tenant)
+        .map_or(&[][..], |tenant_section| &tenant_section.routes);
     read_list(RouteScope { file, outer }, Some(tenant), list, loader)
 }
 
@@ -76,11 +79,11 @@ fn read_list(
     list: &[Written],
     loader: &mut Loader<'_>,
 ) -> Vec<(KeyPath, FilteredRoute)> {
-    let routes = list.iter().enumerate().filter_map(|(index, written)| {
+    let routes = list.iter().enumerate().filter_map(|(index, section)| {
         let at = table_of(owner).then("routes").element(index);
-        let route = route(scope, (owner, written), &at, loader)?;
+        let route = route(scope, (owner, section), &at, loader)?;
         pattern_lint::check(&route, owner.is_some(), &at, loader);
-        let filter = written
+        let filter = section
             .when
             .as_ref()
             .map(|source| filter(scope, source, &route, &at.then("when"), loader));
@@ -155,7 +158,7 @@ fn read_all(scope: RouteScope<'_>, loader: &mut Loader<'_>) -> Vec<(KeyPath, Fil
     let owned = file
         .tenants
         .iter()
-        .map(|(tenant, of)| (Some(tenant.as_str()), &of.routes));
+        .map(|(tenant, tenant_section)| (Some(tenant.as_str()), &tenant_section.routes));
     let mut routes = Vec::new();
     let mut expected = 0;
     for (owner, list) in std::iter::once((None, &file.routes)).chain(owned) {
@@ -170,32 +173,32 @@ fn read_all(scope: RouteScope<'_>, loader: &mut Loader<'_>) -> Vec<(KeyPath, Fil
         .all_destinations()
         .filter(|declared| routes.len() == expected && !used.contains(&declared.name))
     {
-        let what =
+        let message =
             "no route uses this destination\nhint: add it to a route's `to` list, or remove it";
         // The API creates a destination before its route, and its routes may be all that use a global destination.
         if scope.outer.is_none() && (file.api.is_none() || unused.tenant.is_some()) {
-            loader.error(unused.at, what);
+            loader.error(unused.at, message);
         } else if scope.outer.is_some() {
-            loader.warn(unused.at, what);
+            loader.warn(unused.at, message);
         }
     }
     routes
 }
 
 fn check_names(scope: RouteScope<'_>, loader: &mut Loader<'_>) {
-    for (tenant, of) in &scope.file.tenants {
+    for (tenant, tenant_section) in &scope.file.tenants {
         let at = table_of(Some(tenant));
-        let what = "this is not a valid name for a tenant\n\
+        let message = "this is not a valid name for a tenant\n\
             hint: use at most 63 lower-case letters, digits and hyphens, and do not start with a hyphen";
-        loader.refuse(at.clone(), Name::new(tenant).is_none().then_some(what));
-        for name in of.destinations.keys() {
+        loader.reject(at.clone(), Name::new(tenant).is_none().then_some(message));
+        for name in tenant_section.destinations.keys() {
             let at = at.then("destinations").then(name);
             let is_allowed = |c: char| c.is_ascii_alphanumeric() || c == '-' || c == '_';
             let full = format!("{tenant}/{name}");
             if !(1..=MAX_NAME).contains(&name.len()) || !name.chars().all(is_allowed) {
-                let what = "this is not a valid name for a tenant's destination\n\
+                let message = "this is not a valid name for a tenant's destination\n\
                     hint: use at most 63 letters, digits, hyphens and underscores";
-                loader.error(at, what);
+                loader.error(at, message);
             } else if scope.global().contains_key(&full) {
                 loader.error(
                     at,
@@ -210,22 +213,22 @@ fn check_names(scope: RouteScope<'_>, loader: &mut Loader<'_>) {
 
 fn route(
     scope: RouteScope<'_>,
-    (owner, written): (Option<&str>, &Written),
+    (owner, section): (Option<&str>, &Written),
     at: &KeyPath,
     loader: &mut Loader<'_>,
 ) -> Option<Route> {
-    if owner.is_some() && written.tenant.is_some() {
-        let what = "a tenant's route matches only that tenant's events\n\
+    if owner.is_some() && section.tenant.is_some() {
+        let message = "a tenant's route matches only that tenant's events\n\
             hint: remove this key, or move the route to the global [[routes]]";
-        loader.error(at.then("tenant"), what);
+        loader.error(at.then("tenant"), message);
     }
     let missing = "this key is required\nhint: list the destinations, or write `to = []` to drop matching events";
-    let names = loader.take(&at.then("to"), written.to.as_ref().ok_or(missing))?;
+    let names = loader.take(&at.then("to"), section.to.as_ref().ok_or(missing))?;
     let tenant = owner
-        .or(written.tenant.as_deref())
+        .or(section.tenant.as_deref())
         .unwrap_or("*")
         .to_owned();
-    let [source, kind] = [&written.source, &written.r#type].map(|patterns| {
+    let [source, kind] = [&section.source, &section.r#type].map(|patterns| {
         patterns.as_ref().map_or_else(
             || "*".into(),
             |all| all.as_slice().join(&LIST_SEPARATOR.to_string()),
@@ -256,7 +259,13 @@ fn resolve(
     tenant: &str,
     name: &str,
 ) -> Result<String, String> {
-    let names_of = |tenant: &str| scope.file.tenants.get(tenant).map(|of| &of.destinations);
+    let names_of = |tenant: &str| {
+        scope
+            .file
+            .tenants
+            .get(tenant)
+            .map(|tenant_section| &tenant_section.destinations)
+    };
     let owns =
         |tenant: &str, name: &str| names_of(tenant).is_some_and(|names| names.contains_key(name));
     if let Some(owner) = owner.filter(|owner| owns(owner, name)) {

@@ -142,7 +142,7 @@ impl WorkerSections {
     pub fn validate(&self, sources: &[RoutedSource<'_>]) -> Vec<Problem> {
         let mut loader = self.loader(SecretSource::Skip);
         let at = KeyPath::new(&["worker"]);
-        loader.refuse(
+        loader.reject(
             at.then("dead_letters"),
             self.dead_letters().and_then(bounds::queue_url),
         );
@@ -177,8 +177,8 @@ impl WorkerSections {
         let plan = self.build(&mut loader);
         let mut problems = loader.into_problems();
         if !problems.is_empty() {
-            let known: HashSet<_> = self.validate(&[]).into_iter().collect();
-            problems.retain(|problem| !known.contains(problem));
+            let existing_problems: HashSet<_> = self.validate(&[]).into_iter().collect();
+            problems.retain(|problem| !existing_problems.contains(problem));
         }
         (plan, problems)
     }

@@ -39,11 +39,16 @@ impl WorkerSections {
         for route in &mut tenant.routes {
             route.when = None;
         }
-        let own = self.tenant_file(name, tenant);
+        let tenant_file = self.tenant_file(name, tenant);
         let mut loader = self.loader(SecretSource::Skip);
         let mut all = routes::global(&self.file, &mut loader);
-        all.extend(routes::of_tenant(&own, Some(&self.file), name, &mut loader));
-        routes::index(&own, &all)
+        all.extend(routes::for_tenant(
+            &tenant_file,
+            Some(&self.file),
+            name,
+            &mut loader,
+        ));
+        routes::index(&tenant_file, &all)
     }
 
     /// Warns of each of a tenant's sources at which an event of an unrouted type would park its key. This method blocks.
@@ -68,19 +73,19 @@ impl WorkerSections {
         sources: &[RoutedSource<'_>],
         environment: &dyn Environment,
     ) -> (TenantPlan, Vec<Problem>) {
-        let own = self.tenant_file(name, tenant);
+        let tenant_file = self.tenant_file(name, tenant);
         let mut loader = self.loader(SecretSource::Given(environment));
-        let (destinations, declarations) = destinations::read(&own, &mut loader);
-        let routes = routes::read_beside(&own, &self.file, &mut loader);
+        let (destinations, declarations) = destinations::read(&tenant_file, &mut loader);
+        let routes = routes::read_for_api_tenant(&tenant_file, &self.file, &mut loader);
         let mut problems = loader.into_problems();
         if !sources.is_empty() && self.delivers() {
             let mut all = routes::global(&self.file, &mut self.loader(SecretSource::Skip));
             all.extend(routes.iter().cloned());
-            problems.extend(coverage::check(&own, &all, sources));
+            problems.extend(coverage::check(&tenant_file, &all, sources));
         }
         let plan = TenantPlan {
             destinations: activate(destinations, declarations),
-            routes: routes::index(&own, &routes),
+            routes: routes::index(&tenant_file, &routes),
         };
         (plan, problems)
     }

@@ -1,6 +1,6 @@
 use super::*;
 
-const GOOD: &str = r#"
+const VALID_CONFIG: &str = r#"
 [queue]
 url = "http://127.0.0.1:9324/000000000000/events.fifo"
 
@@ -29,11 +29,11 @@ fn report(loaded: Result<Loaded, Problems>) -> String {
 }
 
 #[test]
-fn a_short_file_is_enough_however_it_is_saved() {
+fn a_minimal_file_loads_however_an_editor_saved_it() {
     for text in [
-        GOOD.to_owned(),
-        GOOD.replace('\n', "\r"),
-        format!("\u{feff}{}", GOOD.replace('\n', " \r\n")),
+        VALID_CONFIG.to_owned(),
+        VALID_CONFIG.replace('\n', "\r"),
+        format!("\u{feff}{}", VALID_CONFIG.replace('\n', " \r\n")),
     ] {
         let Loaded {
             settings, problems, ..
@@ -61,18 +61,21 @@ fn a_pasted_character_that_breaks_a_line_is_named() {
         ),
         ("source = “orders”", "typographic quote (U+201C)"),
     ] {
-        let told = report(loaded(&GOOD.replace("source = \"orders\"", line), &[]));
+        let output = report(loaded(
+            &VALID_CONFIG.replace("source = \"orders\"", line),
+            &[],
+        ));
         assert!(
-            told.contains(":10: error") && told.contains(cause),
-            "{line}: {told}"
+            output.contains(":10: error") && output.contains(cause),
+            "{line}: {output}"
         );
     }
 }
 
 #[test]
-fn a_queue_at_aws_has_its_region_in_its_url() {
+fn the_region_of_an_aws_queue_is_read_from_its_url() {
     let url = "https://sqs.eu-west-1.amazonaws.com/123/hookgate.fifo";
-    let text = GOOD.replace("http://127.0.0.1:9324/000000000000/events.fifo", url);
+    let text = VALID_CONFIG.replace("http://127.0.0.1:9324/000000000000/events.fifo", url);
     let queue = loaded(&text, &[]).unwrap().settings.queue;
     assert_eq!(
         (queue.region.as_deref(), queue.endpoint),
@@ -81,14 +84,14 @@ fn a_queue_at_aws_has_its_region_in_its_url() {
 }
 
 #[test]
-fn bytes_and_no_time_at_all_need_no_unit() {
-    let text = GOOD.replace("[queue]", "[queue]\nmax_bytes = '4096'\ndrain = '0'");
+fn byte_sizes_and_zero_durations_need_no_unit() {
+    let text = VALID_CONFIG.replace("[queue]", "[queue]\nmax_bytes = '4096'\ndrain = '0'");
     let limits = loaded(&text, &[]).unwrap().settings.limits;
     assert_eq!((limits.max_bytes, limits.drain.as_nanos()), (4096, 0));
 }
 
 #[test]
-fn every_mistake_is_told_once_with_its_line_and_no_secret_is() {
+fn every_error_is_reported_once_with_its_line_and_without_secrets() {
     let text = "[queue]\nurl = 'http://127.0.0.1:1/events'\nvisiblity = '1m'\ndrain = 25\nmax_in_flight = 0\n\
         [destinations.orders]\nurl = 'http://10.0.0.1/hunter2'\nsecrets = 'hunter2'\ntimeout = '13h'\n\
         [destinations.mail]\nsecrets = ['hunter2']\n\
@@ -115,7 +118,7 @@ fn every_mistake_is_told_once_with_its_line_and_no_secret_is() {
 }
 
 #[test]
-fn what_cannot_work_as_it_is_meant_is_told() {
+fn settings_that_cannot_work_as_intended_are_reported() {
     for (from, to, expected) in [
         (
             ":1/",
@@ -153,7 +156,7 @@ fn what_cannot_work_as_it_is_meant_is_told() {
             "warning: destinations.orders.timeout: an event's attempts",
         ),
     ] {
-        let found = report(loaded(&GOOD.replace(from, to), &[]));
+        let found = report(loaded(&VALID_CONFIG.replace(from, to), &[]));
         assert!(
             found.contains(expected) && found.contains("1 problem in"),
             "{expected}: {found}"
@@ -163,7 +166,7 @@ fn what_cannot_work_as_it_is_meant_is_told() {
 
 #[test]
 fn a_secrets_file_is_read_as_the_gateway_reads_it() {
-    let text = GOOD.replace("[queue]", "[queue]\naccess_key = 'a'\nsecret = 'file:key'");
+    let text = VALID_CONFIG.replace("[queue]", "[queue]\naccess_key = 'a'\nsecret = 'file:key'");
     let key = loaded(&text, &[("key", "secret\r\n")])
         .unwrap()
         .settings
@@ -173,7 +176,7 @@ fn a_secrets_file_is_read_as_the_gateway_reads_it() {
     assert!(marked.contains("byte order mark"), "{marked}");
 }
 
-fn beside_gateway(text: &str, url: &str) -> Result<Loaded, Problems> {
+fn load_with_gateway(text: &str, url: &str) -> Result<Loaded, Problems> {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("hookgate.toml");
     std::fs::write(&path, text).unwrap();
@@ -192,15 +195,15 @@ fn beside_gateway(text: &str, url: &str) -> Result<Loaded, Problems> {
 const LISTEN: &str = "[queue.listen]\naccess_keys = { a = 'file:a.key', b = 'file:b.key' }\n";
 
 #[test]
-fn the_gateways_file_says_where_its_queue_is() {
-    for (more, at) in [
+fn the_queue_location_is_read_from_the_gateway_config() {
+    for (extra, at) in [
         ("", "http://127.0.0.1:9324"),
         (
             "address = '[::]:7'\ntls_certificate = 'c'",
             "https://[::1]:7",
         ),
     ] {
-        let worker = beside_gateway(&format!("{LISTEN}{more}"), "http://[::1]:1")
+        let worker = load_with_gateway(&format!("{LISTEN}{extra}"), "http://[::1]:1")
             .unwrap()
             .settings;
         assert_eq!(worker.queue.url, format!("{at}/000000000000/events.fifo"));
@@ -209,7 +212,7 @@ fn the_gateways_file_says_where_its_queue_is() {
 }
 
 #[test]
-fn what_the_gateways_file_lacks_is_named() {
+fn settings_missing_from_the_gateway_config_are_reported() {
     for (text, expected) in [
         ("[server]", "the section [queue.listen] is missing"),
         (
@@ -221,7 +224,7 @@ fn what_the_gateways_file_lacks_is_named() {
         ("queue.kind = 'sqs'", "queue.sqs.url: this key is required"),
         (LISTEN, "add `--allow-private`"),
     ] {
-        let found = report(beside_gateway(text, "http://10.0.0.1/"));
+        let found = report(load_with_gateway(text, "http://10.0.0.1/"));
         assert!(found.contains(expected), "{expected}: {found}");
     }
 }
@@ -241,10 +244,10 @@ to = ["orders"]
 "#;
 
 #[test]
-fn a_ttl_within_the_horizon_is_refused_with_the_numbers() {
-    let with = |more: &str| {
+fn a_ttl_within_the_redelivery_horizon_is_rejected_with_the_durations() {
+    let load_with_extra = |extra: &str| {
         loaded(
-            &DATABASE.replace("/shop\"", &format!("/shop\"\n{more}")),
+            &DATABASE.replace("/shop\"", &format!("/shop\"\n{extra}")),
             &[],
         )
     };
@@ -256,18 +259,18 @@ fn a_ttl_within_the_horizon_is_refused_with_the_numbers() {
         ":7: error: databases.shop.processed_ttl: {}",
         documented.unwrap()
     );
-    let told = report(with("processed_ttl = '30days'"));
-    assert!(told.contains(&expected), "{told}");
-    assert!(with("processed_ttl = '81days'").is_err());
-    assert!(with("processed_ttl = '81days 1s'").is_ok());
-    assert!(with("processed_ttl = '53days'\n[horizon]\nparking_age = '1day'").is_ok());
+    let output = report(load_with_extra("processed_ttl = '30days'"));
+    assert!(output.contains(&expected), "{output}");
+    assert!(load_with_extra("processed_ttl = '81days'").is_err());
+    assert!(load_with_extra("processed_ttl = '81days 1s'").is_ok());
+    assert!(load_with_extra("processed_ttl = '53days'\n[horizon]\nparking_age = '1day'").is_ok());
 }
 
 #[test]
-fn a_mistake_about_a_database_is_told_once_and_no_password_is() {
+fn a_database_config_error_is_reported_once_without_the_password() {
     let url = "/shop\"";
     let user = "database = \"shop\"";
-    let and = |line: &str, more: &str| DATABASE.replace(line, &format!("{line}\n{more}"));
+    let and = |line: &str, extra: &str| DATABASE.replace(line, &format!("{line}\n{extra}"));
     let as_parking = |text: String| text + "[parking]\ndatabase = 'shop'\n";
     let in_url = "postgres://u:hunter2@h/a";
     for (text, expected) in [
@@ -288,15 +291,15 @@ fn a_mistake_about_a_database_is_told_once_and_no_password_is() {
             "set the URL as `url` in [databases.NAME]",
         ),
         (
-            GOOD.replace("http://127.0.0.1:1/", in_url),
+            VALID_CONFIG.replace("http://127.0.0.1:1/", in_url),
             "orders.url: this is a database URL",
         ),
         (
-            GOOD.replace("allow_private", "function = 'f'\nallow_private"),
+            VALID_CONFIG.replace("allow_private", "function = 'f'\nallow_private"),
             "orders.function: this key applies only to database destinations",
         ),
         (
-            format!("{GOOD}[databases.a]\nurl = 'postgres:///a'"),
+            format!("{VALID_CONFIG}[databases.a]\nurl = 'postgres:///a'"),
             "databases.a: this database is not used",
         ),
         (
@@ -342,7 +345,7 @@ fn a_mistake_about_a_database_is_told_once_and_no_password_is() {
 }
 
 #[test]
-fn a_databases_url_may_be_in_a_file_however_that_is_saved() {
+fn a_database_url_is_read_from_a_file_however_an_editor_saved_it() {
     let text = DATABASE.replace("postgres://shop@localhost/shop", "file:url")
         + "[parking]\ndatabase = 'shop'";
     let expected = DatabaseSettings::from_url("postgres://u:p@h/a").unwrap();
@@ -354,10 +357,10 @@ fn a_databases_url_may_be_in_a_file_however_that_is_saved() {
 }
 
 #[test]
-fn what_does_not_fit_a_relay_is_told() {
+fn invalid_relay_settings_are_reported() {
     let good = "[outbox]\ndatabase = 'a'\n[databases.a]\nurl = 'postgres://localhost/a'\n\
         [destinations.b]\nqueue = 'https://sqs.eu-west-1.amazonaws.com/1/b.fifo'\n";
-    let said = |text: &str| {
+    let problems_for = |text: &str| {
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(&file, text).unwrap();
         load_relay(file.path())
@@ -365,7 +368,7 @@ fn what_does_not_fit_a_relay_is_told() {
             .map(|problems| problems.to_string())
     };
     assert_eq!(
-        said(&format!("\u{feff}{}", good.replace('\n', " \r\n"))),
+        problems_for(&format!("\u{feff}{}", good.replace('\n', " \r\n"))),
         None
     );
     for (from, to, expected) in [
@@ -407,25 +410,35 @@ fn what_does_not_fit_a_relay_is_told() {
             "use separate files",
         ),
     ] {
-        let said = said(&good.replace(from, to)).expect(expected);
-        assert!(said.contains(expected), "{said}");
+        let problems_for = problems_for(&good.replace(from, to)).expect(expected);
+        assert!(problems_for.contains(expected), "{problems_for}");
     }
-    let said = report(loaded(
-        &GOOD.replace("allow_private = true", "queue = 'a'"),
+    let problems_for = report(loaded(
+        &VALID_CONFIG.replace("allow_private = true", "queue = 'a'"),
         &[],
     ));
-    assert!(said.contains("not to queue destinations"), "{said}");
+    assert!(
+        problems_for.contains("not to queue destinations"),
+        "{problems_for}"
+    );
 }
 
 #[test]
-fn what_does_not_fit_a_merge_is_told() {
-    let said = |keys: &str| {
+fn invalid_merge_settings_are_reported() {
+    let problems_for = |keys: &str| {
         let http = "url = \"http://127.0.0.1:1/\"\nallow_private = true";
-        report(loaded(&GOOD.replace(http, keys), &[("key", "a-secret")]))
+        report(loaded(
+            &VALID_CONFIG.replace(http, keys),
+            &[("key", "a-secret")],
+        ))
     };
     let google = "stage = 'gs://a', access_key = 'a', secret = 'file:key'";
     let good = format!("merge = {{ {google}, warehouse = ' BigQuery ', table = ' Raw.events ' }}");
-    assert!(said(&good).starts_with("no problems"), "{}", said(&good));
+    assert!(
+        problems_for(&good).starts_with("no problems"),
+        "{}",
+        problems_for(&good)
+    );
     for (keys, expected) in [
         ("", "exactly one merge target is required"),
         (
@@ -459,14 +472,14 @@ fn what_does_not_fit_a_merge_is_told() {
         ),
         (&format!("{google}, warehouse = 'bigquery'"), "DATASET.NAME"),
     ] {
-        let said = said(&format!("merge = {{ {keys} }}"));
-        assert!(said.contains(expected), "{keys}: {said}");
+        let problems_for = problems_for(&format!("merge = {{ {keys} }}"));
+        assert!(problems_for.contains(expected), "{keys}: {problems_for}");
     }
     for (key, expected) in [
         ("function = 'a'", "configure two separate destinations"),
         ("max_concurrent = 1", "set `merge.max_events`"),
     ] {
-        let said = said(&format!("merge.duckdb = 'a'\n{key}"));
-        assert!(said.contains(expected), "{said}");
+        let problems_for = problems_for(&format!("merge.duckdb = 'a'\n{key}"));
+        assert!(problems_for.contains(expected), "{problems_for}");
     }
 }

@@ -51,7 +51,7 @@ impl ParkingHandle {
     }
 
     /// Uses the store of a worker in this process.
-    pub fn of(worker: &WorkerInstance) -> Self {
+    pub fn from_worker(worker: &WorkerInstance) -> Self {
         Self(Arc::clone(&worker.work.parking), worker.work.kept_bodies())
     }
 
@@ -77,8 +77,10 @@ impl ParkingHandle {
         tenant: &str,
     ) -> Result<BTreeMap<String, u64>, ParkingError> {
         let totals = self.0.backlog_store().overview().await?.totals;
-        let own = totals.into_iter().filter(|((_, owner), _)| owner == tenant);
-        Ok(own.map(|((name, _), events)| (name, events)).collect())
+        let matching_totals = totals.into_iter().filter(|((_, owner), _)| owner == tenant);
+        Ok(matching_totals
+            .map(|((name, _), events)| (name, events))
+            .collect())
     }
 
     /// Records that a source has begun or ceased to reject deliveries, for a worker to report. Returns `false` if the call is
@@ -97,8 +99,8 @@ impl ParkingHandle {
         let store = self.0.backlog_store();
         let overview = store.overview().await?;
         let totals = overview.totals.iter();
-        let own = totals.filter(|((destination, _), _)| destination == name);
-        let events = own.map(|(_, events)| events).sum();
+        let matching_totals = totals.filter(|((destination, _), _)| destination == name);
+        let events = matching_totals.map(|(_, events)| events).sum();
         Ok(StoredDestination {
             paused_since: BacklogSettings::of(&overview)?.pause(name).since,
             events,
@@ -215,7 +217,11 @@ impl WorkerInstance {
                 let state = (&active.stored_pause, &active.destination.breaker);
                 backlog.set_paused(name, is_paused, state).await
             }
-            None => ParkingHandle::of(self).set_paused(name, is_paused).await,
+            None => {
+                ParkingHandle::from_worker(self)
+                    .set_paused(name, is_paused)
+                    .await
+            }
         }
     }
 }

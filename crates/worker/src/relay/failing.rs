@@ -11,7 +11,7 @@ use hookgate_delivery::retries::Retries;
 use tokio::time::Instant;
 
 /// How long a row is remembered after its latest lease. Another relay may have sent it in the meantime.
-const REMEMBERED: Duration = Duration::from_hours(24);
+const FAILURE_TTL: Duration = Duration::from_hours(24);
 
 /// The rows that are waiting for a retry, by position.
 #[derive(Default)]
@@ -30,7 +30,7 @@ impl FailingRows {
 
     pub(super) fn forget_old(&self) {
         self.lock()
-            .retain(|_, (_, seen)| seen.elapsed() < REMEMBERED);
+            .retain(|_, (_, seen)| seen.elapsed() < FAILURE_TTL);
     }
 
     fn lock(&self) -> MutexGuard<'_, HashMap<i64, (Retries, Instant)>> {

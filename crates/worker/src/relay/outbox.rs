@@ -17,7 +17,7 @@ use hookgate_postgres::{Database, DatabaseSettings, RequiredVersion};
 ///
 /// The server's clock may have been set back. A row is therefore also due if it still has the time of its insertion, or if
 /// it has been leased before and its time is more than `$5` seconds ahead.
-const TAKE: &str = r#"
+const LEASE_ROWS: &str = r#"
     WITH RECURSIVE firsts AS (
         (SELECT key, position, due_at, created_at, leases FROM {schema}.outbox WHERE destination = $1 AND key > $2 ORDER BY key, position LIMIT 1)
         UNION ALL
@@ -53,7 +53,7 @@ pub(super) struct LeasedRow {
     lease: i64,
     pub attempts: u32,
     pub key: String,
-    effect: String,
+    idempotency_key: String,
     kind: String,
     content_type: Option<String>,
     traceparent: Option<String>,
@@ -76,7 +76,7 @@ impl LeasedRow {
                 .try_into()
                 .unwrap_or_default(),
             key: row.try_get("key")?,
-            effect: row.try_get("effect")?,
+            idempotency_key: row.try_get("effect")?,
             kind: row.try_get("type")?,
             content_type: optional("content_type")?,
             traceparent: optional("traceparent")?,
@@ -92,7 +92,7 @@ impl LeasedRow {
     /// Converts the row to an event with the source `/SCHEMA/outbox`. The event is identical for every attempt.
     pub fn event<'a>(&'a self, schema: &'a str) -> Received<'a> {
         Received {
-            id: &self.effect,
+            id: &self.idempotency_key,
             tenant: schema,
             source: "outbox",
             kind: &self.kind,
@@ -102,7 +102,7 @@ impl LeasedRow {
             content_type: self.content_type.as_deref(),
             traceparent: self.traceparent.as_deref(),
             body: (&self.body).into(),
-            context: synthetic_context("outbox", &self.effect, self.millis),
+            context: synthetic_context("outbox", &self.idempotency_key, self.millis),
         }
     }
 }
@@ -133,35 +133,35 @@ impl Outbox {
     async fn run(
         &self,
         sql: &str,
-        with: &[&dyn Parameter],
+        parameters: &[&dyn Parameter],
     ) -> Result<Vec<tokio_postgres::Row>, Failure> {
         let session = Session::begin(&self.0).await?;
-        let rows = session.rows(sql, with).await?;
+        let rows = session.rows(sql, parameters).await?;
         session.commit(rows).await
     }
 
-    /// Leases up to `most` rows that are due and are the first row of a key that sorts after `after`. `max_delay` is the
+    /// Leases up to `limit` rows that are due and are the first row of a key that sorts after `after`. `max_delay` is the
     /// longest delay of the retry policy.
     pub(super) async fn take(
         &self,
         destination: &str,
         after: &str,
-        most: usize,
+        limit: usize,
         lease: Duration,
         max_delay: Duration,
     ) -> Result<Vec<LeasedRow>, Failure> {
-        let most = i64::try_from(most).unwrap_or(i64::MAX);
+        let limit = i64::try_from(limit).unwrap_or(i64::MAX);
         let max_ahead = lease
             .max(max_delay)
             .max(MOST_ASKED)
             .saturating_add(DUE_MARGIN);
         let rows = self
             .run(
-                TAKE,
+                LEASE_ROWS,
                 &[
                     &destination,
                     &after,
-                    &most,
+                    &limit,
                     &lease.as_secs_f64(),
                     &max_ahead.as_secs_f64(),
                 ],

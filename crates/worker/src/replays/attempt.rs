@@ -77,8 +77,11 @@ pub(super) fn targets<'a>(
 
 /// Returns an idempotency key that is the same for every attempt of one job. A new store counts its jobs from 1 again,
 /// so the time of creation is part of it.
-fn new_key(replay: &Replay, effect: &str) -> String {
-    let input = format!("replay {} {} {effect}", replay.id, replay.created_at);
+fn new_key(replay: &Replay, idempotency_key: &str) -> String {
+    let input = format!(
+        "replay {} {} {idempotency_key}",
+        replay.id, replay.created_at
+    );
     BASE64URL_NOPAD.encode(digest(&SHA256, input.as_bytes()).as_ref())
 }
 
@@ -124,7 +127,7 @@ impl<D: Deliver, P: Parking> Attempt<D, P> {
             Vec::new()
         };
         let cache = InputCache::default();
-        let began = Instant::now();
+        let started_at = Instant::now();
         match any_passes(&filters, &event, &cache).await {
             // A slow filter must not use up the time for the destination's turn at every attempt.
             Ok(true) => {
@@ -136,7 +139,7 @@ impl<D: Deliver, P: Parking> Attempt<D, P> {
                         + if filters.is_empty() {
                             Duration::ZERO
                         } else {
-                            began.elapsed()
+                            started_at.elapsed()
                         },
                 )
                 .await
@@ -212,10 +215,10 @@ impl<D: Deliver, P: Parking> Attempt<D, P> {
         let turn = async {
             let key = KeyDigest::new(event.tenant, event.group);
             let permit = destination.breaker.throttle.admit(key, false).await;
-            let places = OptionFuture::from(destination.call.pace().map(Pace::spare_turn));
-            (permit, places.await)
+            let slots = OptionFuture::from(destination.call.pace().map(Pace::spare_turn));
+            (permit, slots.await)
         };
-        let Ok((permit, _places)) = timeout_at(start_by, turn).await else {
+        let Ok((permit, _slots)) = timeout_at(start_by, turn).await else {
             return AttemptEnd::Deferred;
         };
         // After the process was suspended, the turn can arrive before the timeout is noticed.
@@ -226,7 +229,7 @@ impl<D: Deliver, P: Parking> Attempt<D, P> {
             destination.call.reconnect();
         }
         let mut response = telemetry.history.capture(event);
-        let began = Instant::now();
+        let started_at = Instant::now();
         let span = (telemetry.start_span)(event, name);
         let traced = span.as_ref().map(|span| span.propagate(event));
         let sent = traced.as_deref().unwrap_or(event);
@@ -244,7 +247,7 @@ impl<D: Deliver, P: Parking> Attempt<D, P> {
             (event, name),
             &outcome,
             response,
-            began.elapsed(),
+            started_at.elapsed(),
         );
         telemetry.attempted(name, &outcome);
         active.attempted(None);

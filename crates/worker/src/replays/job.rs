@@ -20,7 +20,7 @@ use super::queue::EarlierFailures;
 use super::{LOG_TARGET, lease_duration};
 
 /// The interval between renewals of the lease. A renewal also reports a cancellation.
-const RENEWAL: Duration = Duration::from_secs(1);
+const RENEWAL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// How long before the end of its lease a worker gives a job up.
 const MARGIN: Duration = Duration::from_secs(2);
@@ -33,7 +33,7 @@ pub(super) enum Interruption {
     #[error("the lease could not be renewed in time")]
     Expired,
     #[error("another worker has taken the job")]
-    Taken,
+    LeaseLost,
     #[error("an attempt panicked")]
     Panic,
 }
@@ -91,17 +91,17 @@ impl<D: Deliver, P: Parking> Job<D, P> {
                 .map(drop);
         }
         loop {
-            let began = Instant::now();
+            let started_at = Instant::now();
             match self
                 .call(move |store| store.finish_replay(lease, wall_ms()))
                 .await?
             {
                 None => {
-                    self.renewed = began;
+                    self.renewed = started_at;
                     // SQLite's lock is not fair. This leaves it to the recorders for half of the time.
-                    sleep(began.elapsed().min(RENEWAL)).await;
+                    sleep(started_at.elapsed().min(RENEWAL_INTERVAL)).await;
                 }
-                Some(LeaseStatus::Lost) => return Err(Interruption::Taken),
+                Some(LeaseStatus::Lost) => return Err(Interruption::LeaseLost),
                 Some(LeaseStatus::Held | LeaseStatus::Cancelled) => break,
             }
         }
@@ -156,7 +156,7 @@ impl<D: Deliver, P: Parking> Job<D, P> {
     }
 
     pub fn is_renewal_due(&self) -> bool {
-        self.renewed.elapsed() >= RENEWAL
+        self.renewed.elapsed() >= RENEWAL_INTERVAL
     }
 
     /// Stores the progress and renews the lease.
@@ -167,16 +167,16 @@ impl<D: Deliver, P: Parking> Job<D, P> {
         let lease = self.lease;
         let progress = self.progress.clone();
         let changes = std::mem::take(&mut self.unsaved);
-        let began = Instant::now();
+        let started_at = Instant::now();
         match self
             .call(move |store| store.update_replay(lease, &progress, &changes, wall_ms()))
             .await?
         {
             LeaseStatus::Held => {}
             LeaseStatus::Cancelled => self.is_cancelled = true,
-            LeaseStatus::Lost => return Err(Interruption::Taken),
+            LeaseStatus::Lost => return Err(Interruption::LeaseLost),
         }
-        self.renewed = began;
+        self.renewed = started_at;
         Ok(())
     }
 
@@ -197,7 +197,7 @@ impl<D: Deliver, P: Parking> Job<D, P> {
                 MAX_PAGE
             )));
             let page = loop {
-                match timeout(RENEWAL, &mut search).await {
+                match timeout(RENEWAL_INTERVAL, &mut search).await {
                     Ok(page) => break page?,
                     // The end of a time slice does not interrupt a search, which might otherwise never finish.
                     Err(_) if self.is_cancelled || self.work.stop.is_cancelled() => return Ok(()),

@@ -100,8 +100,8 @@ impl<'a, D: Deliver, P: Parking> Sender<'a, D, P> {
     /// Returns `true` when every item has an outcome, or `false` if the job must stop earlier.
     pub async fn run(mut self) -> Result<bool, Interruption> {
         loop {
-            while let Some(ended) = self.attempts.try_join_next() {
-                self.settle(ended)?;
+            while let Some(result) = self.attempts.try_join_next() {
+                self.settle(result)?;
             }
             // An outcome is stored before the next event of its key starts, and before items of a stopped key are read.
             if self.job.has_unsaved() || self.job.is_renewal_due() {
@@ -129,7 +129,7 @@ impl<'a, D: Deliver, P: Parking> Sender<'a, D, P> {
                 let now = Instant::now();
                 let due = Some(self.next_start).filter(|due| (now..now + TICK).contains(due));
                 tokio::select! {
-                    Some(ended) = self.attempts.join_next() => self.settle(ended)?,
+                    Some(result) = self.attempts.join_next() => self.settle(result)?,
                     () = sleep_until(due.unwrap_or(now + TICK)) => {}
                 }
             }
@@ -199,11 +199,11 @@ impl<'a, D: Deliver, P: Parking> Sender<'a, D, P> {
         let now = Instant::now();
         // Time that was spent waiting for the store is made up for, but only up to one tick.
         self.next_start = self.next_start.max(now.checked_sub(TICK).unwrap_or(now));
-        let mut taken = Vec::new();
+        let mut items = Vec::new();
         let mut idle_queues = 0;
         while idle_queues < self.active.len()
             && self.next_start <= now
-            && self.attempts.len() + taken.len() < MAX_ATTEMPTS
+            && self.attempts.len() + items.len() < MAX_ATTEMPTS
             && self.bytes_in_flight < MAX_BYTES
         {
             let position = self.active[0];
@@ -222,24 +222,24 @@ impl<'a, D: Deliver, P: Parking> Sender<'a, D, P> {
                 {
                     to.destination.call.reconnect();
                 }
-                taken.push((position, item));
+                items.push((position, item));
                 self.bytes_in_flight += item.body_bytes;
                 self.next_start += self.interval;
                 idle_queues = 0;
             }
         }
-        taken
+        items
     }
 
     async fn start_attempts(&mut self) -> Result<(), Interruption> {
-        let taken = self.take_items();
-        if taken.is_empty() {
+        let items = self.take_items();
+        if items.is_empty() {
             return Ok(());
         }
-        let events: Vec<_> = taken.iter().map(|(_, item)| item.event).collect();
+        let events: Vec<_> = items.iter().map(|(_, item)| item.event).collect();
         let messages = self.job.call(move |store| store.messages(&events)).await?;
         let start_by = self.job.lease_end().min(Instant::now() + MAX_WAIT);
-        for (position, item) in taken {
+        for (position, item) in items {
             let attempt = messages.get(&item.event).map(|message| Attempt {
                 work: Arc::clone(&self.job.work),
                 replay: Arc::clone(&self.job.replay),
@@ -261,9 +261,9 @@ impl<'a, D: Deliver, P: Parking> Sender<'a, D, P> {
 
     fn settle(
         &mut self,
-        ended: Result<(QueuedItem, AttemptEnd), JoinError>,
+        result: Result<(QueuedItem, AttemptEnd), JoinError>,
     ) -> Result<(), Interruption> {
-        let ((position, item), end) = ended.map_err(|_| Interruption::Panic)?;
+        let ((position, item), end) = result.map_err(|_| Interruption::Panic)?;
         let queue = &mut self.queues[position];
         self.bytes_in_flight -= item.body_bytes;
         if matches!(end, AttemptEnd::Deferred) {

@@ -125,7 +125,7 @@ impl ApiOptions {
                 certificate,
             )
         };
-        let (endpoint, path) = Endpoint::of_url(&url, certificate).map_err(|error| {
+        let (endpoint, path) = Endpoint::from_url(&url, certificate).map_err(|error| {
             AdminClientError::Absent(format!("the URL of the API cannot be used: {error}"))
         })?;
         let missing = || {

@@ -61,8 +61,8 @@ fn read_file(path: &Path) -> Result<Value, String> {
 /// A schema of the OpenAPI document.
 #[derive(Clone, Copy)]
 struct Schema<'a> {
-    all: &'a Value,
-    own: &'a Value,
+    root: &'a Value,
+    node: &'a Value,
     /// The name under which the document defines the schema, if it does.
     name: &'a str,
 }
@@ -70,19 +70,19 @@ struct Schema<'a> {
 impl<'a> Schema<'a> {
     fn named(all: &'a Value, name: &'a str) -> Self {
         Self {
-            all,
-            own: &all[name],
+            root: all,
+            node: &all[name],
             name,
         }
     }
 
     /// Returns a schema within this one, following a reference that may be optional.
-    fn inner(self, own: &'a Value) -> Self {
-        let mut choices = own["oneOf"].as_array().into_iter().flatten().chain([own]);
+    fn inner(self, node: &'a Value) -> Self {
+        let mut choices = node["oneOf"].as_array().into_iter().flatten().chain([node]);
         match choices.find_map(|choice| choice["$ref"].as_str()?.rsplit('/').next()) {
-            Some(name) => Self::named(self.all, name),
+            Some(name) => Self::named(self.root, name),
             None => Self {
-                own,
+                node,
                 name: "",
                 ..self
             },
@@ -90,7 +90,7 @@ impl<'a> Schema<'a> {
     }
 
     fn has_type(self, name: &str) -> bool {
-        let kind = &self.own["type"];
+        let kind = &self.node["type"];
         kind == name
             || kind
                 .as_array()
@@ -102,8 +102,8 @@ impl<'a> Schema<'a> {
         if self.name == "TransformOptions" {
             return Ok((vec![key], self));
         }
-        let Some(properties) = self.own["properties"].as_object() else {
-            return match &self.own["additionalProperties"] {
+        let Some(properties) = self.node["properties"].as_object() else {
+            return match &self.node["additionalProperties"] {
                 entry @ Value::Object(_) => Ok((vec![key], self.inner(entry))),
                 _ => Err("there is no such key".into()),
             };
@@ -146,7 +146,7 @@ impl<'a> Schema<'a> {
                     .map(str::trim)
                     .filter(|item| !item.is_empty());
                 items
-                    .map(|item| self.inner(&self.own["items"]).parse(item))
+                    .map(|item| self.inner(&self.node["items"]).parse(item))
                     .collect()
             }
             _ if self.has_type("integer") => {
@@ -193,8 +193,8 @@ impl SettingsArgs {
 
     /// Returns the settings after the change. `schema` is the name of their schema.
     pub(super) fn apply(&self, schema: &str, current: Value) -> Result<Value, AdminClientError> {
-        let failed = |place: &str, message| {
-            AdminClientError::Absent(format!("{}: {message}", escape::line(place)))
+        let failed = |location: &str, message| {
+            AdminClientError::Absent(format!("{}: {message}", escape::line(location)))
         };
         let mut settings = match &self.file {
             Some(path) => {

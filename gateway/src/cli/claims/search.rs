@@ -57,7 +57,9 @@ impl<'a> ClaimSearch<'a> {
             return SearchNeed::Unnecessary;
         }
         let mut sources = self.settings.sources.iter();
-        let source = sources.find(|it| &it.tenant == event.tenant() && &it.name == event.source());
+        let source = sources.find(|candidate| {
+            &candidate.tenant == event.tenant() && &candidate.name == event.source()
+        });
         let Some(source) = source else {
             return SearchNeed::UnknownSource;
         };
@@ -65,7 +67,7 @@ impl<'a> ClaimSearch<'a> {
             Some(policy) => policy == SameIdPolicy::Distinct,
             None => self
                 .manifest(&source.plugin)
-                .is_none_or(|it| it.body_stable),
+                .is_none_or(|candidate| candidate.body_stable),
         };
         if includes_content {
             SearchNeed::Necessary

@@ -6,7 +6,7 @@ use hookgate_control::ControlStore;
 use hookgate_history::{EventSummary, Filter, Gap, HistoryStore, ReplayRequest, State};
 use hookgate_message::escape;
 use hookgate_process::clock::{Clock as _, SystemClock};
-use hookgate_worker::hosted::commands::{note, operator};
+use hookgate_worker::hosted::commands::{operator, parse_note};
 use serde::Serialize;
 
 use super::filter::{self, EventFilter};
@@ -42,10 +42,10 @@ pub struct ReplayCommand {
     #[arg(long)]
     detach: bool,
     /// Your name in the audit record [default: $USER]
-    #[arg(long, value_name = "NAME", value_parser = note)]
+    #[arg(long, value_name = "NAME", value_parser = parse_note)]
     who: Option<String>,
     /// The reason to store in the audit record
-    #[arg(long, value_name = "TEXT", value_parser = note)]
+    #[arg(long, value_name = "TEXT", value_parser = parse_note)]
     reason: Option<String>,
     /// Print one JSON object: the job as `replays show` does, or the counts if no job is created
     #[arg(long)]
@@ -141,7 +141,8 @@ impl ReplayCommand {
         let (loaded, mut fetched) = running_config(&self.events.within.file.config)?;
         let sections = &loaded.settings.worker.sections;
         let names = sections.destination_names();
-        if let Some(((tenant, own), api)) = name.split_once('/').zip(loaded.settings.api.as_ref())
+        if let Some(((tenant, local_name), api)) =
+            name.split_once('/').zip(loaded.settings.api.as_ref())
             && names.iter().all(|known| known != name)
         {
             fetched.fetch_secrets(&loaded.settings, api.secrets());
@@ -149,7 +150,7 @@ impl ReplayCommand {
             let control = control.ok_or(AdminClientError::Config(problems))?;
             let store = ControlStore::open_existing(&control.location)?;
             if store
-                .map(|store| store.has_destination(&control.keys, tenant, own))
+                .map(|store| store.has_destination(&control.keys, tenant, local_name))
                 .transpose()?
                 == Some(true)
             {
@@ -171,8 +172,8 @@ impl ReplayCommand {
     fn request(&self) -> Result<ReplayRequest, AdminClientError> {
         let mut filter = self.events.filter();
         if filter == Filter::default() && !self.all && !self.dry_run {
-            let what = "no events are selected\nhint: add a filter such as `--since 1d`, or select all events with `--all`";
-            return Err(AdminClientError::Absent(what.into()));
+            let message = "no events are selected\nhint: add a filter such as `--since 1d`, or select all events with `--all`";
+            return Err(AdminClientError::Absent(message.into()));
         }
         let to = self.to.clone().or_else(|| filter.destination.clone());
         if let Some(name) = &to
@@ -237,7 +238,7 @@ impl ReplayCommand {
         match (self.detach, self.json) {
             (true, false) => Ok(()),
             (detach, json) => {
-                replays::ShowOptions::of_new_job(!detach, json).show(&mut store, id, out, err)
+                replays::ShowOptions::for_new_job(!detach, json).show(&mut store, id, out, err)
             }
         }
     }

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use clap::{Args, Subcommand};
 use hookgate_history::{HistoryStore, Replay, ReplayOutcome, ReplayState};
 use hookgate_process::clock::{Clock as _, SystemClock};
-use hookgate_worker::hosted::commands::{note, operator};
+use hookgate_worker::hosted::commands::{operator, parse_note};
 use serde_json::json;
 
 use super::progress::{Progress, bar};
@@ -23,7 +23,7 @@ const POLL: Duration = Duration::from_millis(200);
 const START_DELAY: Duration = Duration::from_secs(3);
 
 /// The default number of jobs or stopped keys to show.
-const SHOWN: u64 = 20;
+const MAX_SHOWN: u64 = 20;
 
 /// The subcommands of `replays`.
 #[derive(Debug, Subcommand)]
@@ -32,7 +32,7 @@ pub enum ReplaysCommand {
     #[command(after_help = help::REPLAYS)]
     List {
         /// Maximum number of jobs to show
-        #[arg(long, default_value_t = SHOWN)]
+        #[arg(long, default_value_t = MAX_SHOWN)]
         limit: u64,
         /// Print one JSON object with `replays`
         #[arg(long)]
@@ -56,7 +56,7 @@ pub enum ReplaysCommand {
         /// The job's number
         id: u64,
         /// Your name in the audit record [default: $USER]
-        #[arg(long, value_name = "NAME", value_parser = note)]
+        #[arg(long, value_name = "NAME", value_parser = parse_note)]
         who: Option<String>,
         /// Print the job as one JSON object
         #[arg(long)]
@@ -73,7 +73,7 @@ pub struct ShowOptions {
     #[arg(long)]
     follow: bool,
     /// Maximum number of stopped keys to show
-    #[arg(long, default_value_t = SHOWN)]
+    #[arg(long, default_value_t = MAX_SHOWN)]
     limit: u64,
     /// Print one JSON object, with `failures` and `gaps`
     #[arg(long)]
@@ -98,16 +98,16 @@ pub(in crate::cli) fn run(
         }
         ReplaysCommand::Cancel {
             id,
-            who,
+            who: actor,
             json,
             file,
         } => open(file)
-            .and_then(|mut store| cancel(&mut store, *id, &operator(who.as_deref()), *json, out)),
+            .and_then(|mut store| cancel(&mut store, *id, &operator(actor.as_deref()), *json, out)),
     };
     exit_code(result, err)
 }
 
-fn found(replay: Option<Replay>, id: u64) -> Result<Replay, AdminClientError> {
+fn require_replay(replay: Option<Replay>, id: u64) -> Result<Replay, AdminClientError> {
     replay.ok_or_else(|| {
         AdminClientError::Absent(format!(
             "there is no replay {id}\nhint: `hookgate replays list` prints the jobs"
@@ -136,12 +136,12 @@ fn list(
 fn cancel(
     store: &mut HistoryStore,
     id: u64,
-    who: &str,
+    actor: &str,
     json: bool,
     out: &mut dyn Write,
 ) -> Result<(), AdminClientError> {
     let now = SystemClock.wall_ms();
-    let replay = found(store.cancel_replay(id, who, now)?, id)?;
+    let replay = require_replay(store.cancel_replay(id, actor, now)?, id)?;
     if replay.cancelled.is_none() {
         return Err(AdminClientError::Absent(format!(
             "replay {id} has already ended"
@@ -179,28 +179,28 @@ fn progress_line(replay: &Replay, state: ReplayState, names_obstacle: bool) -> S
 fn follow(store: &mut HistoryStore, id: u64, err: &mut dyn Write) -> Result<(), AdminClientError> {
     let runtime = runtime()?;
     let mut progress = Progress::new(err);
-    let began = Instant::now();
+    let started_at = Instant::now();
     loop {
         let replay = store.replay(id).map_err(|error| {
             AdminClientError::Absent(format!(
                 "{error}\nhint: the job continues; run `hookgate replays show {id} --follow`"
             ))
         });
-        let replay = found(replay?, id)?;
+        let replay = require_replay(replay?, id)?;
         let state = replay.state(SystemClock.wall_ms());
         if state.has_ended() {
             return Ok(());
         }
-        progress.show(|| progress_line(&replay, state, began.elapsed() >= START_DELAY));
+        progress.show(|| progress_line(&replay, state, started_at.elapsed() >= START_DELAY));
         runtime.block_on(async { tokio::time::sleep(POLL).await });
     }
 }
 
 impl ShowOptions {
-    pub(super) fn of_new_job(follow: bool, json: bool) -> Self {
+    pub(super) fn for_new_job(follow: bool, json: bool) -> Self {
         Self {
             follow,
-            limit: SHOWN,
+            limit: MAX_SHOWN,
             json,
             is_new: true,
         }
@@ -217,7 +217,7 @@ impl ShowOptions {
         if self.follow {
             follow(store, id, err)?;
         }
-        let replay = found(store.replay(id)?, id)?;
+        let replay = require_replay(store.replay(id)?, id)?;
         let now = SystemClock.wall_ms();
         let failures = store.replay_failures(id, self.limit)?;
         let gaps = filter::gaps(store, &replay.request.filter.before(replay.created_at))?;

@@ -76,14 +76,14 @@ fn write_page(page: &Page, out: &mut dyn Write) -> io::Result<()> {
         ];
         table::write(&titles.map(str::to_owned), &rows, out)?;
     }
-    let more = page
+    let extra = page
         .next
         .map(|next| format!("; for older ones, add `--after {next}`"));
     writeln!(
         out,
         "{}{}",
         count(rows.len() as u64, "event"),
-        more.unwrap_or_default()
+        extra.unwrap_or_default()
     )
 }
 

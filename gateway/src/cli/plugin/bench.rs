@@ -33,13 +33,13 @@ pub(super) struct LoadedPlugin {
 }
 
 impl LoadedPlugin {
-    pub(super) fn of(
+    pub(super) fn new(
         file: &PluginFile,
-        upon: &BasePluginArgs,
+        base: &BasePluginArgs,
         limits: RuntimeLimits,
     ) -> Result<Self, PluginCommandError> {
         let started = Instant::now();
-        let plugin = file.load_any(upon, limits)?;
+        let plugin = file.load_any(base, limits)?;
         Ok(Self {
             plugin,
             is_preset: file.is_preset(),
@@ -57,9 +57,9 @@ pub(super) fn run(
     out: &mut dyn Write,
 ) -> Result<CommandOutcome, PluginCommandError> {
     let plugin = &loaded.plugin;
-    let (what, delivery, setup) = subject(loaded, vectors, presets)?;
+    let (label, delivery, setup) = subject(loaded, vectors, presets)?;
     let handled = plugin.handle(&delivery, &setup).map_err(|fault| {
-        PluginCommandError::Bench(format!("the plugin failed on {what}: {fault}"))
+        PluginCommandError::Bench(format!("the plugin failed on {label}: {fault}"))
     })?;
     let key =
         Key::decode(KeyForm::Raw, SECRET, true).expect("the benchmark's secret is a valid raw key");
@@ -86,8 +86,8 @@ pub(super) fn run(
         alone.extend((0..CALLS).map(|_| timed(native)));
     }
     let report = BenchReport {
-        in_sandbox: Timings::of(in_sandbox),
-        alone: Timings::of(alone),
+        in_sandbox: Timings::new(in_sandbox),
+        alone: Timings::new(alone),
     };
     let kib = |bytes: usize| f64::from(u32::try_from(bytes).unwrap_or(u32::MAX)) / 1024.0;
     let kind = if loaded.is_preset {
@@ -103,7 +103,7 @@ pub(super) fn run(
     )?;
     writeln!(
         out,
-        "delivery   {what}, a body of {} bytes; {} units of fuel",
+        "delivery   {label}, a body of {} bytes; {} units of fuel",
         delivery.body.len(),
         handled.fuel
     )?;
@@ -185,7 +185,7 @@ struct Timings {
 }
 
 impl Timings {
-    fn of(mut all: Vec<Duration>) -> Self {
+    fn new(mut all: Vec<Duration>) -> Self {
         all.sort_unstable();
         Self {
             median: all[all.len() / 2],
@@ -215,8 +215,8 @@ impl BenchReport {
             us(alone.median),
             us(alone.p99)
         )?;
-        let more = us(in_sandbox.median) - us(alone.median);
-        writeln!(out, "the sandbox adds {more:.2} us to a delivery")?;
+        let overhead = us(in_sandbox.median) - us(alone.median);
+        writeln!(out, "the sandbox adds {overhead:.2} us to a delivery")?;
         if cfg!(debug_assertions) {
             let hint = "this is a development build, which is many times slower: use `cargo build --release` for \
                 measurements";

@@ -123,7 +123,7 @@ pub enum PresetCommandError {
          with a private key, over the whole URL or over a re-serialized body, write the options manually: see \
          docs/guides/plugins.md", _0.display()
     )]
-    NothingFits(PathBuf),
+    NoMatch(PathBuf),
     /// The preset was written, but the plugin does not accept the request with it.
     #[error(
         "{} was written, but its plugin does not accept the request with this preset: {reason}\n\

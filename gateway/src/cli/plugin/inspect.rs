@@ -80,7 +80,7 @@ fn one_by_one(manifest: &Manifest) -> Vec<(&'static str, String)> {
         ("attempts", unit(manifest.max_attempts, "at most")),
         ("accepted with", unit(manifest.accepted_status, "")),
         ("promises", promises(manifest).join(", ")),
-        ("known by", manifest.known_by()),
+        ("known by", manifest.describe_event_id()),
         (
             "ordering key",
             manifest.default_key().unwrap_or_default().into(),

@@ -16,10 +16,10 @@ pub(super) fn read(file: &Path) -> Result<Vec<u8>, PluginCommandError> {
     })
 }
 
-pub(super) fn sandbox(of: RuntimeLimits) -> Result<Sandbox, PluginCommandError> {
+pub(super) fn sandbox(runtime_limits: RuntimeLimits) -> Result<Sandbox, PluginCommandError> {
     let limits = SandboxLimits {
         concurrent_calls: 1,
-        ..SandboxLimits::of(of.runtimes)
+        ..SandboxLimits::new(runtime_limits.runtimes)
     };
     Sandbox::new(limits).map_err(PluginCommandError::Sandbox)
 }
@@ -54,8 +54,8 @@ impl PluginFile {
         hookgate_plugin_host::file::is_preset(&self.path)
     }
 
-    fn load(&self, of: RuntimeLimits) -> Result<WasmPlugin, PluginCommandError> {
-        let loaded = sandbox(of)?.load(&self.bytes);
+    fn load(&self, runtime_limits: RuntimeLimits) -> Result<WasmPlugin, PluginCommandError> {
+        let loaded = sandbox(runtime_limits)?.load(&self.bytes);
         loaded.map_err(|source| PluginCommandError::Refused {
             path: self.path.clone(),
             source,
@@ -65,14 +65,14 @@ impl PluginFile {
     /// Loads a plugin, or a preset together with the plugin on which it is based.
     pub(super) fn load_any(
         &self,
-        upon: &BasePluginArgs,
-        of: RuntimeLimits,
+        base: &BasePluginArgs,
+        runtime_limits: RuntimeLimits,
     ) -> Result<WasmPlugin, PluginCommandError> {
         if !self.is_preset() {
-            return self.load(of);
+            return self.load(runtime_limits);
         }
-        let directory = upon.plugins.as_deref().or(self.directory.as_deref());
-        let loaded = registry::load_preset(&sandbox(of)?, &self.bytes, directory);
+        let directory = base.plugins.as_deref().or(self.directory.as_deref());
+        let loaded = registry::load_preset(&sandbox(runtime_limits)?, &self.bytes, directory);
         loaded.map_err(|source| PluginCommandError::RefusedPreset {
             path: self.path.clone(),
             source: source.into(),

@@ -28,7 +28,7 @@ pub(super) struct PresetRequest {
     /// The preset file to write.
     pub(super) to: PathBuf,
     /// The location of the plugin on which the preset is based.
-    pub(super) upon: BasePluginArgs,
+    pub(super) base: BasePluginArgs,
 }
 
 impl PresetRequest {
@@ -38,42 +38,42 @@ impl PresetRequest {
         request: Option<PathBuf>,
         secret: Option<String>,
         to: Option<PathBuf>,
-        upon: BasePluginArgs,
+        base: BasePluginArgs,
     ) -> Self {
         Self {
             to: to.unwrap_or_else(|| PathBuf::from(format!("{name}.json"))),
             request: request.unwrap_or_default(),
             secret: secret.unwrap_or_default(),
             name,
-            upon,
+            base,
         }
     }
 }
 
 /// Derives a preset from the captured request, writes it and verifies it.
 pub(super) fn make(
-    asked: &PresetRequest,
+    requested: &PresetRequest,
     out: &mut dyn Write,
 ) -> Result<CommandOutcome, PluginCommandError> {
-    if Name::new(&asked.name).is_none() {
-        return Err(ScaffoldError::Name(asked.name.clone()).into());
+    if Name::new(&requested.name).is_none() {
+        return Err(ScaffoldError::Name(requested.name.clone()).into());
     }
-    if asked.to.exists() {
-        return Err(ScaffoldError::Exists(asked.to.clone()).into());
+    if requested.to.exists() {
+        return Err(ScaffoldError::Exists(requested.to.clone()).into());
     }
-    let bytes = super::read(&asked.request)?;
+    let bytes = super::read(&requested.request)?;
     let request = CapturedRequest::parse(&bytes).map_err(|source| PresetCommandError::Request {
-        path: asked.request.clone(),
+        path: requested.request.clone(),
         source,
     })?;
     let none = "`--secret` is neither `env:NAME` nor `file:PATH`\n\
         hint: pass a reference, never the secret itself, on the command line";
-    let secret = SecretRef::parse(&asked.secret).ok_or_else(|| none.to_owned());
+    let secret = SecretRef::parse(&requested.secret).ok_or_else(|| none.to_owned());
     let secret = secret.and_then(|at| at.read(&ProcessEnvironment));
     let secret = secret.map_err(PresetCommandError::Secret)?;
     // Every string ends with the empty string, so an empty secret would match as a token anywhere in the request.
     if secret.expose().is_empty() {
-        return Err(PresetCommandError::Secret(format!("{} is empty", asked.secret)).into());
+        return Err(PresetCommandError::Secret(format!("{} is empty", requested.secret)).into());
     }
     let fits =
         |request: CapturedRequest| Some((discover::find(&request, secret.expose())?, request));
@@ -81,26 +81,29 @@ pub(super) fn make(
     let whole = fits(request);
     let is_whole = whole.is_some();
     let found = whole.or_else(|| trimmed.and_then(fits));
-    let (proof, request) = found.ok_or_else(|| match secret.oddity() {
+    let (proof, request) = found.ok_or_else(|| match secret.lint_warning() {
         Some(odd) => PresetCommandError::Secret(format!(
             "no signature scheme matches, and {} looks wrong: {odd}",
-            asked.secret
+            requested.secret
         )),
-        None => PresetCommandError::NothingFits(asked.request.clone()),
+        None => PresetCommandError::NoMatch(requested.request.clone()),
     })?;
-    tell(&proof, out)?;
+    print_report(&proof, out)?;
     if !is_whole {
         writeln!(
             out,
             "the file's trailing line break is not part of the body"
         )?;
     }
-    write(&asked.to, &discover::write(&asked.name, &request, &proof))?;
-    let taken = take(asked, &request, secret.expose())?;
+    write(
+        &requested.to,
+        &discover::write(&requested.name, &request, &proof),
+    )?;
+    let taken = take(requested, &request, secret.expose())?;
     writeln!(
         out,
         "created {}: the plugin accepts the request, {taken}",
-        asked.to.display()
+        requested.to.display()
     )?;
     writeln!(
         out,
@@ -110,7 +113,7 @@ pub(super) fn make(
     Ok(CommandOutcome::Good)
 }
 
-fn tell(proof: &Proof, out: &mut dyn Write) -> io::Result<()> {
+fn print_report(proof: &Proof, out: &mut dyn Write) -> io::Result<()> {
     match proof {
         Proof::Signature(scheme) => {
             let written = &scheme.written;
@@ -149,8 +152,9 @@ fn tell(proof: &Proof, out: &mut dyn Write) -> io::Result<()> {
 }
 
 fn write(path: &Path, text: &str) -> Result<(), ScaffoldError> {
-    let made = fs::create_dir_all(path.parent().unwrap_or(Path::new("")));
-    made.and_then(|()| fs::write(path, text))
+    let result = fs::create_dir_all(path.parent().unwrap_or(Path::new("")));
+    result
+        .and_then(|()| fs::write(path, text))
         .map_err(|source| ScaffoldError::Io {
             path: path.to_owned(),
             source,
@@ -159,16 +163,17 @@ fn write(path: &Path, text: &str) -> Result<(), ScaffoldError> {
 
 /// Runs the request through the plugin with the new preset, and returns a phrase that states the event's id.
 fn take(
-    asked: &PresetRequest,
+    requested: &PresetRequest,
     request: &CapturedRequest,
     secret: &[u8],
 ) -> Result<String, PluginCommandError> {
-    let plugin = PluginFile::read(&asked.to)?.load_any(&asked.upon, RuntimeLimits::default())?;
+    let plugin =
+        PluginFile::read(&requested.to)?.load_any(&requested.base, RuntimeLimits::default())?;
     let refused = |reason: String| PresetCommandError::NotTaken {
-        path: asked.to.clone(),
+        path: requested.to.clone(),
         reason,
     };
-    let vector = vector(asked, request, secret).map_err(refused)?;
+    let vector = vector(requested, request, secret).map_err(refused)?;
     let (delivery, setup) =
         vectors::source(&plugin, &vector, &OptionsFile::default()).map_err(refused)?;
     let handled = plugin.handle(&Arc::new(delivery), &Arc::new(setup));
@@ -186,7 +191,7 @@ fn take(
 }
 
 fn vector(
-    asked: &PresetRequest,
+    requested: &PresetRequest,
     request: &CapturedRequest,
     secret: &[u8],
 ) -> Result<Vector, String> {
@@ -197,8 +202,8 @@ fn vector(
         headers.append(name, value);
     }
     Ok(Vector {
-        provider: asked.name.clone(),
-        scheme: asked.name.clone(),
+        provider: requested.name.clone(),
+        scheme: requested.name.clone(),
         kind: VectorKind::Webhook,
         method: Method::from_bytes(request.method.as_bytes()).map_err(|error| error.to_string())?,
         url: Some(format!("https://example.test{}", request.target)),

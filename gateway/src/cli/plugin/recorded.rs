@@ -13,24 +13,24 @@ use tokio::runtime::Runtime;
 use crate::cli::source::{ConfiguredSources, SourceError};
 
 /// Maximum number of remote keys fetched for one delivery.
-const MOST_FETCHES: usize = 3;
+const MAX_FETCHES: usize = 3;
 
 /// Attaches the configured source to each recorded delivery of this plugin. The configuration is read only if there is
 /// such a delivery.
 pub(super) fn configure(
     vectors: &mut [Vector],
-    of: &Manifest,
+    manifest: &Manifest,
     config: &Path,
 ) -> Result<(), SourceError> {
     let own = vectors
         .iter_mut()
-        .filter(|vector| vector.provider == of.name);
+        .filter(|vector| vector.provider == manifest.name);
     let mut own = own.filter_map(|vector| vector.recorded.as_mut()).peekable();
     if own.peek().is_none() {
         return Ok(());
     }
     let loaded = hookgate_settings::open(config).map_err(SourceError::Config)?;
-    let sources = ConfiguredSources::of(&loaded)?;
+    let sources = ConfiguredSources::new(&loaded)?;
     for recorded in own {
         let name = route(&recorded.target).map_or("", |(name, _)| name);
         let source = sources.get(name)?;
@@ -38,7 +38,7 @@ pub(super) fn configure(
             setup: Arc::clone(source.setup),
             max_age: source.policy.max_age,
             max_future: source.policy.max_future,
-            secrets: secrets(&loaded, &sources, name, of),
+            secrets: secrets(&loaded, &sources, name, manifest),
         }));
     }
     Ok(())
@@ -49,15 +49,15 @@ fn secrets(
     loaded: &LoadedConfig,
     sources: &ConfiguredSources<'_>,
     name: &str,
-    of: &Manifest,
+    manifest: &Manifest,
 ) -> Vec<hookgate_settings::secret::SecretValue> {
     let mut all = loaded.settings.sources.iter();
-    let source = all.find(|it| format!("{}/{}", it.tenant, it.name) == name);
-    let places = source.zip(of.secrets.first());
-    let places = places.and_then(|(source, first)| source.secrets.get(&first.name));
-    let places = places.into_iter().flatten();
-    places
-        .filter_map(|place| place.read(&sources.secrets).ok())
+    let source = all.find(|candidate| format!("{}/{}", candidate.tenant, candidate.name) == name);
+    let references = source.zip(manifest.secrets.first());
+    let references = references.and_then(|(source, first)| source.secrets.get(&first.name));
+    let references = references.into_iter().flatten();
+    references
+        .filter_map(|reference| reference.read(&sources.secrets).ok())
         .collect()
 }
 
@@ -74,7 +74,7 @@ impl Plugin for KeyFetchingPlugin<'_> {
         delivery: &Arc<Delivery>,
         setup: &Arc<SourceSetup>,
     ) -> Result<CallResult, PluginFault> {
-        for _ in 0..MOST_FETCHES {
+        for _ in 0..MAX_FETCHES {
             match (self.0.handle(delivery, setup), &setup.remote) {
                 (Err(PluginFault::KeyNeeded(wanted)), Some(remote)) => {
                     self.1.block_on(remote.fetch(wanted));

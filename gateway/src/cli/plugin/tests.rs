@@ -18,7 +18,7 @@ const MANIFEST: &str = r#"{"v":1,"name":"acme","version":"1.2.0","documentation"
     "later":true,"sooner":[]}"#;
 
 /// Runs a command and returns its result, standard output and standard error.
-fn carry_out(command: PluginCommand) -> (Result<CommandOutcome, String>, String, String) {
+fn run_command(command: PluginCommand) -> (Result<CommandOutcome, String>, String, String) {
     let mut out = Vec::new();
     let mut err = Vec::new();
     let finding = run(command, &mut out, &mut err).map_err(|error| error.to_string());
@@ -37,7 +37,7 @@ fn directory(vectors: &str) -> tempfile::TempDir {
 
 fn test_with(vectors: &str) -> (Result<CommandOutcome, String>, String) {
     let directory = directory(vectors);
-    let (finding, out, _) = carry_out(PluginCommand::Test {
+    let (finding, out, _) = run_command(PluginCommand::Test {
         config: ConfigFile {
             config: "hookgate.toml".into(),
         },
@@ -49,8 +49,8 @@ fn test_with(vectors: &str) -> (Result<CommandOutcome, String>, String) {
         explain: false,
         limits: RuntimeLimits::default(),
     });
-    let place = format!("{}/", directory.path().display());
-    (finding.map_err(|error| error.replace(&place, "")), out)
+    let prefix = format!("{}/", directory.path().display());
+    (finding.map_err(|error| error.replace(&prefix, "")), out)
 }
 
 fn vector(scheme: &str, expect: &str) -> String {
@@ -62,7 +62,7 @@ fn vector(scheme: &str, expect: &str) -> String {
 fn inspect_shows_the_manifest_and_warns_of_keys_that_are_not_known() {
     let directory = directory("[]");
     let file = directory.path().join("acme.wasm");
-    let (finding, out, err) = carry_out(PluginCommand::Inspect {
+    let (finding, out, err) = run_command(PluginCommand::Inspect {
         file,
         upon: BasePluginArgs::default(),
         limits: RuntimeLimits::default(),
@@ -106,7 +106,7 @@ fn test_succeeds_only_if_something_was_run() {
 }
 
 #[test]
-fn vectors_that_cannot_be_read_are_named_with_the_place() {
+fn vectors_that_cannot_be_read_are_reported_with_the_location() {
     let (finding, _) = test_with("[{\n\"provider\":1}]");
     let error = finding.unwrap_err();
     assert!(
@@ -120,11 +120,11 @@ fn vectors_that_cannot_be_read_are_named_with_the_place() {
 }
 
 #[test]
-fn a_file_that_is_no_plugin_is_named_with_the_reason() {
+fn a_file_that_is_not_a_plugin_is_reported_with_the_reason() {
     let directory = directory("[]");
     let inspect = |name: &str| {
         let file = directory.path().join(name);
-        let (finding, ..) = carry_out(PluginCommand::Inspect {
+        let (finding, ..) = run_command(PluginCommand::Inspect {
             file: file.clone(),
             upon: BasePluginArgs::default(),
             limits: RuntimeLimits::default(),
@@ -144,9 +144,9 @@ fn a_file_that_is_no_plugin_is_named_with_the_reason() {
 }
 
 #[test]
-fn a_file_that_is_not_there_is_named_with_a_hint() {
+fn a_file_that_is_not_there_is_reported_with_a_hint() {
     let file = "no-such.wasm".into();
-    let (finding, ..) = carry_out(PluginCommand::Inspect {
+    let (finding, ..) = run_command(PluginCommand::Inspect {
         file,
         upon: BasePluginArgs::default(),
         limits: RuntimeLimits::default(),
@@ -159,7 +159,7 @@ fn a_file_that_is_not_there_is_named_with_a_hint() {
 #[test]
 fn a_directory_without_a_crate_builds_nothing() {
     let directory = directory("[]");
-    let (finding, out, _) = carry_out(PluginCommand::Build {
+    let (finding, out, _) = run_command(PluginCommand::Build {
         directory: directory.path().into(),
         out: Some(directory.path().join("out")),
     });
@@ -183,7 +183,7 @@ fn a_preset_is_inspected_and_tested_like_a_plugin() {
     let file = directory.path().join("lighthouse.json");
     fs::write(&file, PRESET).unwrap();
     let limits = RuntimeLimits::default();
-    let (finding, out, _) = carry_out(PluginCommand::Inspect {
+    let (finding, out, _) = run_command(PluginCommand::Inspect {
         file: file.clone(),
         upon: BasePluginArgs::default(),
         limits,
@@ -192,7 +192,7 @@ fn a_preset_is_inspected_and_tested_like_a_plugin() {
     assert!(out.starts_with("name              lighthouse\n"), "{out}");
     assert!(out.contains("header (default \"X-Light\")"), "{out}");
     let test = |file, plugins| {
-        carry_out(PluginCommand::Test {
+        run_command(PluginCommand::Test {
             config: ConfigFile {
                 config: "hookgate.toml".into(),
             },
@@ -233,15 +233,15 @@ fn a_preset_is_inspected_and_tested_like_a_plugin() {
 }
 
 #[test]
-fn no_preset_is_made_of_a_secret_that_is_none_and_none_is_repeated() {
+fn an_invalid_secret_creates_no_preset_and_is_not_echoed() {
     let directory = tempfile::tempdir().unwrap();
     let at = |name: &str| directory.path().join(name);
     let request = "POST /hooks HTTP/1.1\nX-Signature: 00\n\n{}";
     fs::write(at("request.http"), request).unwrap();
     fs::write(at("empty.key"), "\n").unwrap();
     fs::write(at("other.key"), "another secret of the tests").unwrap();
-    let made = |secret: String| {
-        let (finding, out, err) = carry_out(PluginCommand::New {
+    let make_preset = |secret: String| {
+        let (finding, out, err) = run_command(PluginCommand::New {
             transform: false,
             name: "acme".into(),
             like: None,
@@ -255,21 +255,21 @@ fn no_preset_is_made_of_a_secret_that_is_none_and_none_is_repeated() {
         finding.unwrap_err()
     };
     let file = |name: &str| format!("file:{}", at(name).display());
-    assert!(made(file("empty.key")).ends_with("empty.key is empty"));
-    assert!(made(file("none.key")).contains("cannot read the file"));
-    assert!(made(file("other.key")).starts_with("no known signature scheme matches"));
-    let said = made("hunter2-hunter2-hunter2".into());
+    assert!(make_preset(file("empty.key")).ends_with("empty.key is empty"));
+    assert!(make_preset(file("none.key")).contains("cannot read the file"));
+    assert!(make_preset(file("other.key")).starts_with("no known signature scheme matches"));
+    let output = make_preset("hunter2-hunter2-hunter2".into());
     assert!(
-        said.contains("neither `env:NAME` nor `file:PATH`"),
-        "{said}"
+        output.contains("neither `env:NAME` nor `file:PATH`"),
+        "{output}"
     );
-    assert!(!said.contains("hunter2"), "{said}");
+    assert!(!output.contains("hunter2"), "{output}");
 }
 
 #[test]
 fn bench_measures_presets_that_use_a_signature_or_a_token() {
     for name in ["calendly", "telegram"] {
-        let (finding, out, _) = carry_out(PluginCommand::Bench {
+        let (finding, out, _) = run_command(PluginCommand::Bench {
             file: name.into(),
             upon: BasePluginArgs::default(),
             vectors: None,

@@ -27,8 +27,8 @@ impl VectorTest<'_> {
         ))
     }
 
-    fn why(&self, line: &vectors::VectorResult) -> Vec<String> {
-        let vector = self.vectors.get(line.place - 1);
+    fn diagnose(&self, line: &vectors::VectorResult) -> Vec<String> {
+        let vector = self.vectors.get(line.position - 1);
         let is_valid = |vector: &&vectors::Vector| vector.expect == vectors::Expectation::Valid;
         let failed = vector.filter(is_valid).filter(|_| !line.passed);
         failed.map_or_else(Vec::new, |vector| {
@@ -36,7 +36,7 @@ impl VectorTest<'_> {
         })
     }
 
-    pub(super) fn tell(
+    pub(super) fn print_report(
         &self,
         report: &VectorReport,
         explain: bool,
@@ -45,15 +45,15 @@ impl VectorTest<'_> {
         let name = &self.plugin.manifest().name;
         for line in &report.lines {
             writeln!(out, "{line}")?;
-            for why in explain.then(|| self.why(line)).into_iter().flatten() {
-                writeln!(out, "         {why}")?;
+            for reason in explain.then(|| self.diagnose(line)).into_iter().flatten() {
+                writeln!(out, "         {reason}")?;
             }
         }
-        if report.of_others > 0 {
+        if report.other_scheme_count > 0 {
             writeln!(
                 out,
                 "{} skipped, for providers other than `{name}`",
-                report.of_others
+                report.other_scheme_count
             )?;
         }
         writeln!(out, "{}", skipped(report))?;
@@ -76,7 +76,7 @@ pub(super) fn skipped(report: &VectorReport) -> String {
     let schemes: Vec<_> = schemes.map(|(name, n)| format!("{name} ({n})")).collect();
     let count: usize = report.skipped.values().sum();
     match (count, report.lines.is_empty()) {
-        (0, true) if report.of_others > 0 => "nothing was run".into(),
+        (0, true) if report.other_scheme_count > 0 => "nothing was run".into(),
         (0, true) => "nothing was run: there are no vectors".into(),
         (0, false) => "0 skipped".into(),
         (_, none) => {

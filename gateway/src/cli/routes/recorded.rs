@@ -50,7 +50,7 @@ pub(super) fn message(
             path.display()
         )));
     };
-    let sources = ConfiguredSources::of(loaded).map_err(failed)?;
+    let sources = ConfiguredSources::new(loaded).map_err(failed)?;
     let source = sources
         .find(&name)
         .map_err(|error| match loaded.settings.api {

@@ -23,8 +23,8 @@ use crate::contract::{QueueBench, StoreBench, Time, scanned_ids};
 /// The timeout for one call. It is generous so that a busy machine does not fail a test.
 pub const CALL: Duration = Duration::from_secs(10);
 
-pub fn compared() -> SkewMonitor {
-    (Arc::new(ClockSkew::of("aws")), Arc::new(SystemClock))
+pub fn skew_monitor() -> SkewMonitor {
+    (Arc::new(ClockSkew::new("aws")), Arc::new(SystemClock))
 }
 
 /// Builds the same SDK configuration as a gateway does, with the credentials of `account`.
@@ -79,7 +79,7 @@ pub async fn store(endpoint: &str, table: &str) -> DynamoStore {
         table: table.into(),
         timeout: CALL,
     };
-    DynamoStore::new(&shared(endpoint, "test").await, &settings, compared())
+    DynamoStore::new(&shared(endpoint, "test").await, &settings, skew_monitor())
 }
 
 pub async fn dynamodb() -> Dynamo {
@@ -123,11 +123,11 @@ pub struct Fifo {
     pub client: aws_sdk_sqs::Client,
     pub url: String,
     /// The messages that have been received from the queue so far.
-    taken: Mutex<Vec<Message>>,
+    received: Mutex<Vec<Message>>,
 }
 
 /// Returns the AWS emulator that all tests share.
-pub fn stand_in() -> &'static Aws {
+pub fn shared_emulator() -> &'static Aws {
     static AWS: OnceLock<Aws> = OnceLock::new();
     AWS.get_or_init(|| Aws::start().unwrap_or_else(|error| panic!("{error}")))
 }
@@ -153,7 +153,7 @@ pub const FIFO: [(QueueAttributeName, &str); 3] = [
 
 /// Creates a queue with the given name and attributes. Messages are sent to it through the endpoint `through`.
 pub async fn queue(name: &str, attributes: &[(QueueAttributeName, &str)], through: &str) -> Fifo {
-    let shared = shared(&stand_in().endpoint(), &Aws::account()).await;
+    let shared = shared(&shared_emulator().endpoint(), &Aws::account()).await;
     let client = aws_sdk_sqs::Client::new(&shared);
     let mut create = client.create_queue().queue_name(name);
     for (name, value) in attributes {
@@ -165,16 +165,16 @@ pub async fn queue(name: &str, attributes: &[(QueueAttributeName, &str)], throug
         queue: SqsQueue::new(
             &through,
             &settings(through.endpoint_url().unwrap(), &url),
-            compared(),
+            skew_monitor(),
         ),
         client,
         url,
-        taken: Mutex::default(),
+        received: Mutex::default(),
     }
 }
 
 pub async fn sqs() -> Fifo {
-    queue("events.fifo", &FIFO, &stand_in().endpoint()).await
+    queue("events.fifo", &FIFO, &shared_emulator().endpoint()).await
 }
 
 impl QueueBench for Fifo {
@@ -184,18 +184,18 @@ impl QueueBench for Fifo {
         &self.queue
     }
 
-    fn says(&self, _: SendResult) -> SendResult {
+    fn expected_result(&self, _: SendResult) -> SendResult {
         SendResult::Held
     }
 
-    async fn held(&self, groups: &[&str]) -> Vec<Message> {
+    async fn queued_messages(&self, groups: &[&str]) -> Vec<Message> {
         let received = self.receive_all().await;
-        let mut taken = self.taken.lock().unwrap();
-        taken.extend(received);
-        let of_groups = taken
+        let mut received_so_far = self.received.lock().unwrap();
+        received_so_far.extend(received);
+        let in_groups = received_so_far
             .iter()
             .filter(|message| groups.contains(&message.group_id.as_str()));
-        of_groups.cloned().collect()
+        in_groups.cloned().collect()
     }
 }
 
@@ -231,12 +231,12 @@ impl Fifo {
 
 fn read(message: &aws_sdk_sqs::types::Message) -> Message {
     let system = message.attributes.as_ref().unwrap();
-    let of = |name: MessageSystemAttributeName| system[&name].clone();
+    let system_attribute = |name: MessageSystemAttributeName| system[&name].clone();
     let mut attributes: Vec<_> = message.message_attributes.iter().flatten().collect();
     attributes.sort_by_key(|(name, _)| *name);
     Message {
-        deduplication_id: of(MessageSystemAttributeName::MessageDeduplicationId),
-        group_id: of(MessageSystemAttributeName::MessageGroupId),
+        deduplication_id: system_attribute(MessageSystemAttributeName::MessageDeduplicationId),
+        group_id: system_attribute(MessageSystemAttributeName::MessageGroupId),
         attributes: attributes
             .into_iter()
             .map(|(name, value)| (name.clone().into(), value.string_value.clone().unwrap()))
@@ -275,11 +275,11 @@ impl QueueBench for Both {
         &self.fifo.queue
     }
 
-    fn says(&self, sent: SendResult) -> SendResult {
-        self.fifo.says(sent)
+    fn expected_result(&self, sent: SendResult) -> SendResult {
+        self.fifo.expected_result(sent)
     }
 
-    async fn held(&self, groups: &[&str]) -> Vec<Message> {
-        self.fifo.held(groups).await
+    async fn queued_messages(&self, groups: &[&str]) -> Vec<Message> {
+        self.fifo.queued_messages(groups).await
     }
 }

@@ -14,12 +14,14 @@ use hookgate_backend::store::{
 use hookgate_backends::proxy::{Fault, FaultProxy, Plan, Protocol};
 
 use super::bench::{Dynamo, dynamodb, shared, store};
-use crate::contract::{StoreBench as _, Time as _, accepted, event, fresh, lasting, request};
+use crate::contract::{
+    StoreBench as _, Time as _, accepted, event, fresh, long_lease_request, request,
+};
 
-pub fn told(findings: &[Finding]) -> String {
+pub fn findings_text(findings: &[Finding]) -> String {
     let lines: Vec<_> = findings
         .iter()
-        .map(|found| format!("{:?}: {found}", found.gravity))
+        .map(|found| format!("{:?}: {found}", found.severity))
         .collect();
     lines.join("\n")
 }
@@ -49,9 +51,9 @@ async fn broken(plan: Plan) -> Broken {
 }
 
 #[tokio::test]
-async fn a_table_as_it_should_be_is_nothing_to_tell_of() {
+async fn a_correct_table_has_no_findings() {
     let dynamo = dynamodb().await;
-    assert_eq!(told(&dynamo.store.inspect().await.findings), "");
+    assert_eq!(findings_text(&dynamo.store.inspect().await.findings), "");
     dynamo
         .store
         .create_table()
@@ -60,13 +62,13 @@ async fn a_table_as_it_should_be_is_nothing_to_tell_of() {
 }
 
 #[tokio::test]
-async fn a_missing_table_is_told_with_its_region() {
+async fn a_missing_table_is_reported_with_its_region() {
     let dynamo = Dynamo::empty().await;
-    insta::assert_snapshot!(told(&dynamo.store.inspect().await.findings));
+    insta::assert_snapshot!(findings_text(&dynamo.store.inspect().await.findings));
 }
 
 #[tokio::test]
-async fn a_table_with_another_key_or_without_deletion_is_told() {
+async fn a_table_with_the_wrong_key_or_without_ttl_is_reported() {
     let dynamo = Dynamo::empty().await;
     let client = aws_sdk_dynamodb::Client::new(&shared(&dynamo.endpoint, "test").await);
     for (table, key, kind) in [
@@ -89,7 +91,7 @@ async fn a_table_with_another_key_or_without_deletion_is_told() {
         create.send().await.unwrap();
     }
     let found = |table: &'static str| async {
-        told(
+        findings_text(
             &store(&dynamo.endpoint, table)
                 .await
                 .inspect()
@@ -106,7 +108,7 @@ async fn a_table_with_another_key_or_without_deletion_is_told() {
 }
 
 #[tokio::test]
-async fn what_the_credentials_may_not_do_is_told_by_action() {
+async fn missing_permissions_are_reported_by_action() {
     let denied = Fault::aws(400, "AccessDeniedException");
     for operation in [
         "PutItem",
@@ -115,29 +117,38 @@ async fn what_the_credentials_may_not_do_is_told_by_action() {
         "GetItem",
         "DescribeTable",
     ] {
-        let broken = broken(Plan::always(denied.clone()).on(operation)).await;
-        insta::assert_snapshot!(operation, told(&broken.store.inspect().await.findings));
+        let broken = broken(Plan::always(denied.clone()).for_operation(operation)).await;
+        insta::assert_snapshot!(
+            operation,
+            findings_text(&broken.store.inspect().await.findings)
+        );
     }
     let expired = Fault::aws(400, "ExpiredTokenException");
     let broken = broken(Plan::always(expired)).await;
-    insta::assert_snapshot!("expired", told(&broken.store.inspect().await.findings));
-}
-
-#[tokio::test]
-async fn an_endpoint_out_of_reach_may_pass() {
-    let store = store("http://127.0.0.1:1", "claims").await;
-    let findings = store.inspect().await.findings;
-    assert!(findings.iter().all(|found| found.passes), "{findings:?}");
-    insta::assert_snapshot!(told(&findings));
-    let refused = store.claim(&request("t.s.e")).await;
-    assert!(
-        matches!(refused, Err(StoreError::Refused(_))),
-        "nothing was sent: {refused:?}"
+    insta::assert_snapshot!(
+        "expired",
+        findings_text(&broken.store.inspect().await.findings)
     );
 }
 
 #[tokio::test]
-async fn throttles_are_busy_and_nothing_has_changed() {
+async fn an_unreachable_endpoint_is_a_transient_problem() {
+    let store = store("http://127.0.0.1:1", "claims").await;
+    let findings = store.inspect().await.findings;
+    assert!(
+        findings.iter().all(|found| found.is_transient),
+        "{findings:?}"
+    );
+    insta::assert_snapshot!(findings_text(&findings));
+    let result = store.claim(&request("t.s.e")).await;
+    assert!(
+        matches!(result, Err(StoreError::Refused(_))),
+        "nothing was sent: {result:?}"
+    );
+}
+
+#[tokio::test]
+async fn throttling_is_reported_as_busy_and_changes_nothing() {
     for code in [
         "ProvisionedThroughputExceededException",
         "ThrottlingException",
@@ -150,7 +161,7 @@ async fn throttles_are_busy_and_nothing_has_changed() {
             matches!(&busy, Err(StoreError::Busy(why)) if why.contains(code)),
             "{busy:?}"
         );
-        assert_eq!(broken.dynamo.look(&request.key).await, None);
+        assert_eq!(broken.dynamo.lookup(&request.key).await, None);
         assert!(matches!(
             broken.store.claim(&request).await,
             Ok(ClaimResult::Owner(_))
@@ -159,7 +170,7 @@ async fn throttles_are_busy_and_nothing_has_changed() {
 }
 
 #[tokio::test]
-async fn refusals_are_definite_and_server_errors_are_not() {
+async fn rejections_are_definite_and_server_errors_are_not() {
     let broken = broken(Plan::healthy()).await;
     for (status, code, definite) in [
         (400, "AccessDeniedException", true),
@@ -176,27 +187,32 @@ async fn refusals_are_definite_and_server_errors_are_not() {
 }
 
 #[tokio::test]
-async fn a_claim_whose_answer_is_lost_is_ambiguous_and_owns_when_it_is_sent_again() {
+async fn a_claim_with_a_lost_response_is_ambiguous_and_its_retry_is_granted() {
     for (fault, applied) in [(Fault::CutAfter, true), (Fault::CutBefore, false)] {
         let broken = broken(Plan::script([fault])).await;
-        let mine = lasting(&fresh("lost"));
-        let lost = broken.store.claim(&mine).await;
+        let own_request = long_lease_request(&fresh("lost"));
+        let lost = broken.store.claim(&own_request).await;
         assert!(matches!(lost, Err(StoreError::Ambiguous(_))), "{lost:?}");
-        assert_eq!(broken.dynamo.look(&mine.key).await.is_some(), applied);
+        assert_eq!(
+            broken.dynamo.lookup(&own_request.key).await.is_some(),
+            applied
+        );
         assert_eq!(
             broken.proxy.requests(),
             1,
             "the client never sends again by itself"
         );
-        let Ok(ClaimResult::Owner(grant)) = broken.store.claim(&mine).await else {
+        let Ok(ClaimResult::Owner(grant)) = broken.store.claim(&own_request).await else {
             panic!("not mine")
         };
         assert_eq!(
             grant.taken_over, applied,
             "it may have met its own takeover"
         );
-        let other = broken.store.claim(&request(&mine.key)).await;
-        assert!(matches!(other, Ok(ClaimResult::InFlight { owner, .. }) if owner == mine.token));
+        let other = broken.store.claim(&request(&own_request.key)).await;
+        assert!(
+            matches!(other, Ok(ClaimResult::InFlight { owner, .. }) if owner == own_request.token)
+        );
     }
 }
 
@@ -204,41 +220,41 @@ async fn a_claim_whose_answer_is_lost_is_ambiguous_and_owns_when_it_is_sent_agai
 async fn new_duplicate_and_in_flight_take_one_trip_and_a_takeover_two() {
     let broken = broken(Plan::healthy()).await;
     let mut trips = 0;
-    let mut took = || {
+    let mut new_trips = || {
         let before = std::mem::replace(&mut trips, broken.proxy.requests());
         broken.proxy.requests() - before
     };
-    let mine = request(&fresh("trips"));
-    broken.store.claim(&mine).await.unwrap();
-    assert_eq!(took(), 1, "new");
-    let mut other = request(&mine.key);
+    let own_request = request(&fresh("trips"));
+    broken.store.claim(&own_request).await.unwrap();
+    assert_eq!(new_trips(), 1, "new");
+    let mut other = request(&own_request.key);
     broken.store.claim(&other).await.unwrap();
-    assert_eq!(took(), 1, "in flight");
-    other.take_over = Some(mine.token);
+    assert_eq!(new_trips(), 1, "in flight");
+    other.take_over = Some(own_request.token);
     broken.store.claim(&other).await.unwrap();
-    assert_eq!(took(), 2, "a takeover");
+    assert_eq!(new_trips(), 2, "a takeover");
     let claim = accepted(broken.dynamo.now(), other.token, 0, "first");
-    let key = mine.key.clone();
+    let key = own_request.key.clone();
     broken
         .store
         .settle(&Settlement { key, claim })
         .await
         .unwrap();
-    assert_eq!(took(), 1, "settling");
-    broken.store.claim(&mine).await.unwrap();
-    assert_eq!(took(), 1, "a duplicate");
+    assert_eq!(new_trips(), 1, "settling");
+    broken.store.claim(&own_request).await.unwrap();
+    assert_eq!(new_trips(), 1, "a duplicate");
     broken
         .store
-        .release(&mine.key, mine.token, Release::Delete)
+        .release(&own_request.key, own_request.token, Release::Delete)
         .await
         .unwrap();
-    assert_eq!(took(), 1, "releasing");
-    broken.store.look(&mine.key).await.unwrap();
-    assert_eq!(took(), 1, "a look");
+    assert_eq!(new_trips(), 1, "releasing");
+    broken.store.get_claim(&own_request.key).await.unwrap();
+    assert_eq!(new_trips(), 1, "a look");
 }
 
 #[tokio::test]
-async fn what_is_not_a_claim_is_an_outage_and_never_absent() {
+async fn an_invalid_claim_item_counts_as_an_outage_and_not_as_absent() {
     let dynamo = dynamodb().await;
     let client = aws_sdk_dynamodb::Client::new(&shared(&dynamo.endpoint, "test").await);
     let key = fresh("strange");
@@ -254,13 +270,13 @@ async fn what_is_not_a_claim_is_an_outage_and_never_absent() {
         .await
         .unwrap();
     for error in [
-        dynamo.store.look(&key).await.map(|_| ()),
+        dynamo.store.get_claim(&key).await.map(|_| ()),
         dynamo.store.claim(&request(&key)).await.map(|_| ()),
     ] {
-        let Err(StoreError::Refused(why)) = error else {
+        let Err(StoreError::Refused(reason)) = error else {
             panic!("{error:?}")
         };
-        assert_eq!(why, format!("the item {key} is not a claim"));
+        assert_eq!(reason, format!("the item {key} is not a claim"));
     }
 }
 
@@ -299,12 +315,12 @@ async fn a_denied_scan_names_the_missing_permission() {
 #[tokio::test]
 async fn the_largest_claim_is_far_below_the_largest_item() {
     let dynamo = dynamodb().await;
-    let mine = request(&"k".repeat(128));
-    dynamo.own(&mine).await;
-    let mut claim = accepted(dynamo.now(), mine.token, 0, &"\u{1}".repeat(4096));
+    let own_request = request(&"k".repeat(128));
+    dynamo.expect_grant(&own_request).await;
+    let mut claim = accepted(dynamo.now(), own_request.token, 0, &"\u{1}".repeat(4096));
     claim.group = "g".repeat(128);
-    dynamo.settle(&mine.key, &claim).await;
+    dynamo.settle(&own_request.key, &claim).await;
     let size = serde_json::to_vec(&claim).unwrap().len();
     assert!(size < 40 * 1024, "{size}");
-    assert_eq!(dynamo.look(&mine.key).await, Some(claim));
+    assert_eq!(dynamo.lookup(&own_request.key).await, Some(claim));
 }

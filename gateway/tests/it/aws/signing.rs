@@ -17,7 +17,7 @@ use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
 use tokio::net::TcpListener;
 
-use super::bench::{CALL, at, compared, settings, shared};
+use super::bench::{CALL, at, settings, shared, skew_monitor};
 
 #[derive(Debug)]
 struct SdkClock(Arc<ManualClock>);
@@ -84,9 +84,9 @@ async fn dynamodb_requests_within_a_second_share_a_timestamp() {
         table: "claims".into(),
         timeout: CALL,
     };
-    let store = DynamoStore::new(&endpoint.config, &settings, compared());
+    let store = DynamoStore::new(&endpoint.config, &settings, skew_monitor());
     endpoint
-        .assert_timestamp_is_reused(|| store.look("key"))
+        .assert_timestamp_is_reused(|| store.get_claim("key"))
         .await;
 }
 
@@ -94,6 +94,6 @@ async fn dynamodb_requests_within_a_second_share_a_timestamp() {
 async fn sqs_requests_within_a_second_share_a_timestamp() {
     let endpoint = Endpoint::new().await;
     let settings = settings(&endpoint.url, &format!("{}/1/events.fifo", endpoint.url));
-    let queue = SqsQueue::new(&endpoint.config, &settings, compared());
+    let queue = SqsQueue::new(&endpoint.config, &settings, skew_monitor());
     endpoint.assert_timestamp_is_reused(|| queue.depth()).await;
 }

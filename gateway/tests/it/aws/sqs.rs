@@ -11,15 +11,15 @@ use hookgate_backend::queue::{EventQueue as _, QueueError, SendResult};
 use hookgate_backends::proxy::{Fault, FaultProxy, Plan, Protocol};
 use hookgate_process::clock::{Deadline, SharedClock, SystemClock};
 
-use super::bench::{FIFO, Fifo, queue, sqs, stand_in};
-use super::dynamodb::told;
+use super::bench::{FIFO, Fifo, queue, shared_emulator, sqs};
+use super::dynamodb::findings_text;
 use crate::contract::{QueueBench as _, fresh, message};
 
 const LEASE: Duration = Duration::from_secs(20);
 
 /// Creates a queue that is reached through a proxy, which injects the faults of `plan`.
 async fn broken(plan: Plan) -> (FaultProxy, Fifo) {
-    let at = SocketAddr::from((Ipv4Addr::LOCALHOST, stand_in().port()));
+    let at = SocketAddr::from((Ipv4Addr::LOCALHOST, shared_emulator().port()));
     let proxy = FaultProxy::start(at, Protocol::Http, plan).await.unwrap();
     let fifo = queue("events.fifo", &FIFO, &format!("http://{}", proxy.address())).await;
     (proxy, fifo)
@@ -67,7 +67,7 @@ fn messages(count: usize, size: usize) -> Vec<Message> {
 }
 
 #[tokio::test]
-async fn a_queue_with_dead_letters_tells_how_long_it_keeps_messages() {
+async fn a_queue_with_a_dead_letter_queue_reports_its_retention() {
     let fifo = sqs().await;
     let dead = fifo.client.create_queue().queue_name("dead.fifo");
     let dead = dead
@@ -91,7 +91,7 @@ async fn a_queue_with_dead_letters_tells_how_long_it_keeps_messages() {
         findings,
         queue: facts,
     } = fifo.queue.inspect().await;
-    assert_eq!(told(&findings), "");
+    assert_eq!(findings_text(&findings), "");
     let day = Duration::from_hours(24);
     let kept = Retention {
         queue: 4 * day,
@@ -105,8 +105,8 @@ async fn a_queue_with_dead_letters_tells_how_long_it_keeps_messages() {
 }
 
 #[tokio::test]
-async fn queues_that_events_should_not_go_to_are_told() {
-    let at = stand_in().endpoint();
+async fn unsuitable_queues_are_reported() {
+    let at = shared_emulator().endpoint();
     let mut all = Vec::new();
     for (name, attributes) in [
         ("standard", &[][..]),
@@ -122,14 +122,14 @@ async fn queues_that_events_should_not_go_to_are_told() {
     ] {
         let fifo = queue(name, attributes, &at).await;
         let account = fifo.url.split('/').nth(3).unwrap();
-        let told = told(&fifo.queue.inspect().await.findings);
-        all.push(told.replace(&at, "http://AT").replace(account, "ACCOUNT"));
+        let report = findings_text(&fifo.queue.inspect().await.findings);
+        all.push(report.replace(&at, "http://AT").replace(account, "ACCOUNT"));
     }
     insta::assert_snapshot!(all.join("\n\n"));
 }
 
 #[tokio::test]
-async fn a_missing_queue_and_missing_permissions_are_told() {
+async fn a_missing_queue_and_missing_permissions_are_reported() {
     let mut all = Vec::new();
     for (operation, code) in [
         ("GetQueueAttributes", "com.amazonaws.sqs#QueueDoesNotExist"),
@@ -138,16 +138,17 @@ async fn a_missing_queue_and_missing_permissions_are_told() {
         ("GetQueueAttributes", "ExpiredToken"),
         ("GetQueueAttributes", "InvalidClientTokenId"),
     ] {
-        let (_proxy, fifo) = broken(Plan::always(Fault::aws(400, code)).on(operation)).await;
+        let (_proxy, fifo) =
+            broken(Plan::always(Fault::aws(400, code)).for_operation(operation)).await;
         let findings = fifo.queue.inspect().await.findings;
         let errors: Vec<_> = findings.into_iter().filter(Finding::is_error).collect();
-        all.push(told(&errors).replace(&fifo.url, "URL"));
+        all.push(findings_text(&errors).replace(&fifo.url, "URL"));
     }
     insta::assert_snapshot!(all.join("\n\n"));
 }
 
 #[tokio::test]
-async fn messages_that_come_together_share_batches_of_ten() {
+async fn concurrent_messages_are_sent_in_batches_of_ten() {
     let (proxy, fifo) = broken(Plan::healthy()).await;
     let messages = messages(100, 100);
     let sent = send_all(&fifo, &messages).await;
@@ -181,8 +182,8 @@ async fn one_bad_message_of_a_batch_fails_alone() {
     let sent = send_all(&fifo, &messages).await;
     for (n, sent) in sent.iter().enumerate() {
         match (n, sent) {
-            (3, Err(QueueError::Refused(why))) => {
-                assert!(why.contains("InvalidMessageContents"), "{why}");
+            (3, Err(QueueError::Refused(reason))) => {
+                assert!(reason.contains("InvalidMessageContents"), "{reason}");
             }
             (3, other) => panic!("{other:?}"),
             (_, sent) => assert!(sent.is_ok(), "{sent:?}"),
@@ -192,9 +193,9 @@ async fn one_bad_message_of_a_batch_fails_alone() {
 }
 
 #[tokio::test]
-async fn a_batch_that_is_refused_whole_is_sent_one_by_one() {
-    let refusal = Fault::aws(400, "com.amazonaws.sqs#InvalidParameterValue");
-    let (proxy, fifo) = broken(Plan::script([refusal]).on("SendMessageBatch")).await;
+async fn a_rejected_batch_is_resent_one_message_at_a_time() {
+    let fault = Fault::aws(400, "com.amazonaws.sqs#InvalidParameterValue");
+    let (proxy, fifo) = broken(Plan::script([fault]).for_operation("SendMessageBatch")).await;
     let messages = messages(6, 10);
     let sent = send_all(&fifo, &messages).await;
     assert!(sent.iter().all(Result::is_ok), "{sent:?}");
@@ -207,7 +208,7 @@ async fn a_batch_that_is_refused_whole_is_sent_one_by_one() {
 }
 
 #[tokio::test]
-async fn throttles_are_busy_refusals_definite_and_the_rest_is_not() {
+async fn throttling_is_busy_rejections_are_definite_and_other_errors_are_ambiguous() {
     let (proxy, fifo) = broken(Plan::healthy()).await;
     let kind = |sent: &Result<SendResult, QueueError>| match sent {
         Ok(_) => "sent",
@@ -234,15 +235,16 @@ async fn throttles_are_busy_refusals_definite_and_the_rest_is_not() {
         (Fault::CutAfter, "ambiguous"),
         (Fault::None, "sent"),
     ] {
-        proxy.set(Plan::script([fault.clone()]).on("SendMessageBatch"));
+        proxy.set(Plan::script([fault.clone()]).for_operation("SendMessageBatch"));
         let sent = send(&fifo, &messages(1, 10)[0]).await;
         assert_eq!(kind(&sent), expected, "{fault:?}: {sent:?}");
     }
 }
 
 #[tokio::test]
-async fn a_message_whose_confirmation_is_lost_is_there_once_when_it_is_sent_again() {
-    let (proxy, fifo) = broken(Plan::script([Fault::CutAfter]).on("SendMessageBatch")).await;
+async fn a_message_resent_after_a_lost_confirmation_is_queued_once() {
+    let (proxy, fifo) =
+        broken(Plan::script([Fault::CutAfter]).for_operation("SendMessageBatch")).await;
     let messages = messages(5, 10);
     let mut lost = 0;
     for (message, sent) in messages.iter().zip(send_all(&fifo, &messages).await) {
@@ -259,26 +261,23 @@ async fn a_message_whose_confirmation_is_lost_is_there_once_when_it_is_sent_agai
 async fn an_owner_whose_lease_ends_while_its_batch_waits_does_not_send() {
     let fifo = sqs().await;
     let clock: SharedClock = hookgate_process::clock::ManualClock::at(1_000_000);
-    let ended = Deadline::start(&clock, Duration::ZERO);
+    let expired = Deadline::start(&clock, Duration::ZERO);
     let manual = hookgate_process::clock::ManualClock::at(1_000_000);
     let shared: SharedClock =
         std::sync::Arc::<hookgate_process::clock::ManualClock>::clone(&manual);
     let late = Deadline::start(&shared, LEASE);
     manual.advance(LEASE + Duration::from_millis(1));
     let message = &messages(1, 10)[0];
-    let refused = fifo.queue.send(message, &late).await;
+    let result = fifo.queue.send(message, &late).await;
+    assert!(matches!(result, Err(QueueError::LeaseEnded)), "{result:?}");
     assert!(
-        matches!(refused, Err(QueueError::LeaseEnded)),
-        "{refused:?}"
-    );
-    assert!(
-        fifo.queue.send(message, &ended).await.is_ok(),
+        fifo.queue.send(message, &expired).await.is_ok(),
         "it still runs at its last moment"
     );
 }
 
 #[tokio::test]
-async fn attributes_and_text_come_out_as_they_went_in() {
+async fn attributes_and_text_round_trip_unchanged() {
     let fifo = sqs().await;
     let id = fresh("text");
     let mut message = message(&id, &id, "größe \u{1f980} \r\n\t end");
@@ -291,11 +290,11 @@ async fn attributes_and_text_come_out_as_they_went_in() {
     // The send succeeds only if the digests of the body and the attributes match those that SQS computed.
     send(&fifo, &message).await.unwrap();
     message.attributes.sort();
-    assert_eq!(fifo.held(&[&id]).await, [message]);
+    assert_eq!(fifo.queued_messages(&[&id]).await, [message]);
 }
 
 #[tokio::test]
-async fn the_depth_counts_what_is_in_flight() {
+async fn the_depth_includes_messages_in_flight() {
     let fifo = sqs().await;
     let sent = send_all(&fifo, &messages(7, 10)).await;
     assert_eq!(sent.len(), 7);
@@ -304,17 +303,17 @@ async fn the_depth_counts_what_is_in_flight() {
         .receive_message()
         .queue_url(&fifo.url)
         .max_number_of_messages(3);
-    let taken = receive.send().await.unwrap().messages.unwrap().len() as u64;
+    let received = receive.send().await.unwrap().messages.unwrap().len() as u64;
     let depth = fifo.queue.depth().await.unwrap();
-    assert_eq!((depth.total(), depth.in_flight), (7, taken));
+    assert_eq!((depth.total(), depth.in_flight), (7, received));
 }
 
 #[tokio::test]
-async fn a_queue_that_never_answers_is_not_waited_for_for_ever() {
-    let hasty = Duration::from_millis(50);
+async fn a_call_to_an_unresponsive_queue_times_out() {
+    let short_timeout = Duration::from_millis(50);
     let (proxy, fifo) = broken(Plan::always(Fault::Blackhole)).await;
     let at = format!("http://{}", proxy.address());
-    let shared = hookgate_aws::configuration(&super::bench::at(&at), hasty).await;
+    let shared = hookgate_aws::configuration(&super::bench::at(&at), short_timeout).await;
     let credentials = aws_sdk_sqs::config::Credentials::new("test", "secret", None, None, "test");
     let credentials = aws_sdk_sqs::config::SharedCredentialsProvider::new(credentials);
     let shared = shared
@@ -322,8 +321,8 @@ async fn a_queue_that_never_answers_is_not_waited_for_for_ever() {
         .credentials_provider(credentials)
         .build();
     let mut settings = super::bench::settings(&at, &fifo.url);
-    settings.timeout = hasty;
-    let queue = SqsQueue::new(&shared, &settings, super::bench::compared());
+    settings.timeout = short_timeout;
+    let queue = SqsQueue::new(&shared, &settings, super::bench::skew_monitor());
     let depth = queue.depth().await;
     assert!(matches!(depth, Err(QueueError::Ambiguous(_))), "{depth:?}");
     let Inspection {
@@ -331,13 +330,16 @@ async fn a_queue_that_never_answers_is_not_waited_for_for_ever() {
         queue: facts,
     } = queue.inspect().await;
     assert_eq!(facts, None);
-    assert!(findings.iter().all(|found| found.passes), "{findings:?}");
+    assert!(
+        findings.iter().all(|found| found.is_transient),
+        "{findings:?}"
+    );
     let sent = queue.send(&messages(1, 10)[0], &lease()).await;
     assert!(matches!(sent, Err(QueueError::Ambiguous(_))), "{sent:?}");
 }
 
 #[tokio::test]
-async fn a_taker_sends_to_the_recorded_queue_while_that_exists() {
+async fn a_takeover_sends_to_the_recorded_queue_while_it_exists() {
     let fifo = sqs().await;
     let create = fifo.client.create_queue().queue_name("before.fifo");
     let create = create.attributes(QueueAttributeName::FifoQueue, "true");
@@ -363,16 +365,16 @@ async fn a_taker_sends_to_the_recorded_queue_while_that_exists() {
         let sent = fifo.queue.send_recorded(gone, &copy, &lease()).await;
         assert!(matches!(sent, Err(QueueError::Gone(_))), "{sent:?}");
         assert!(
-            fifo.held(&[&id]).await.is_empty(),
+            fifo.queued_messages(&[&id]).await.is_empty(),
             "its owner decides, and flags what it sends"
         );
     }
 }
 
 #[tokio::test]
-async fn a_recorded_queue_that_may_no_longer_be_sent_to_is_told_as_gone() {
+async fn a_recorded_queue_without_send_permission_is_reported_as_gone() {
     let denied = Fault::aws(400, "AccessDenied");
-    let (proxy, fifo) = broken(Plan::script([denied]).on("SendMessageBatch")).await;
+    let (proxy, fifo) = broken(Plan::script([denied]).for_operation("SendMessageBatch")).await;
     let id = fresh("denied");
     let copy = message(&id, &id, "body");
     let before = fifo.url.replace("events.fifo", "before.fifo");

@@ -19,9 +19,9 @@ use super::world::{Instance, WINDOW, World};
 /// The default number of schedules.
 const SEEDS: u64 = 200;
 /// The number of events of each kind in a schedule.
-const EACH: usize = 4;
+const EVENTS_PER_KIND: usize = 4;
 /// A limit on retries, higher than any schedule needs once its faults have stopped.
-const MOST_ATTEMPTS: u64 = 5_000;
+const MAX_ATTEMPTS: u64 = 5_000;
 
 /// The way in which a set of events resemble each other.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -38,7 +38,7 @@ enum Kind {
 struct Alike {
     kind: Kind,
     n: usize,
-    began: u64,
+    started: u64,
 }
 
 impl Alike {
@@ -76,32 +76,33 @@ impl Alike {
 
     /// Returns whether a message belongs to this event. For a ping, any message sent since the ping's first attempt
     /// counts.
-    fn is_in(&self, held: &StoredMessage) -> bool {
-        let context = held.message.attribute("hookgate").unwrap();
-        let of = held.message.attribute("ce-source").unwrap();
+    fn matches_message(&self, queued: &StoredMessage) -> bool {
+        let context = queued.message.attribute("hookgate").unwrap();
+        let event_source = queued.message.attribute("ce-source").unwrap();
         match self.kind {
             Kind::SameId => {
-                of == "/t/s" && held.message.body == format!("content {}", self.n).as_bytes()
+                event_source == "/t/s"
+                    && queued.message.body == format!("content {}", self.n).as_bytes()
             }
             Kind::SameContent => {
-                of == "/t/s" && context.contains(&format!(r#""id":"d{}""#, self.n))
+                event_source == "/t/s" && context.contains(&format!(r#""id":"d{}""#, self.n))
             }
-            Kind::Ping => of == "/t/thin" && held.sent_at >= self.began,
+            Kind::Ping => event_source == "/t/thin" && queued.sent_at >= self.started,
         }
     }
 
     /// Delivers the event until it is acknowledged, and then checks that its message is in the queue.
-    async fn told(self, world: Arc<World>) -> Self {
-        for _ in 0..MOST_ATTEMPTS {
+    async fn deliver_and_check(self, world: Arc<World>) -> Self {
+        for _ in 0..MAX_ATTEMPTS {
             let outcome = self.attempt(&world).await;
             if matches!(outcome, Some(Outcome::Accepted(_) | Outcome::Duplicate(_))) {
-                let held = world.held();
+                let queued = world.queued_messages();
                 assert!(
-                    held.iter().any(|held| self.is_in(held)),
-                    "swallowed: {self:?}\n{held:#?}"
+                    queued.iter().any(|queued| self.matches_message(queued)),
+                    "swallowed: {self:?}\n{queued:#?}"
                 );
                 // The response may also be lost, in which case the provider retries.
-                if !world.dice.is_trouble(20) {
+                if !world.dice.should_inject_fault(20) {
                     return self;
                 }
             }
@@ -117,32 +118,32 @@ impl Alike {
 
     async fn attempt(&self, world: &World) -> Option<Outcome> {
         let instance = world.any();
-        let patience = world.dice.pick(&[20, 150, 1000].map(Duration::from_millis));
+        let wait_limit = world.dice.pick(&[20, 150, 1000].map(Duration::from_millis));
         let source = self.source(&instance);
-        let answer =
+        let response =
             instance
                 .gateway
                 .deliver(&source, self.delivery(), Instant::now(), Arc::new(()));
         tokio::select! {
             biased;
-            () = instance.life.over() => None,
-            outcome = timeout(patience, answer) => outcome.ok(),
+            () = instance.liveness.until_killed() => None,
+            outcome = timeout(wait_limit, response) => outcome.ok(),
         }
     }
 }
 
 /// Delivers the events of one kind concurrently. Pings are the exception: each starts after the previous one was
 /// acknowledged.
-async fn tell(world: Arc<World>, kind: Kind) {
+async fn deliver_events(world: Arc<World>, kind: Kind) {
     let mut all = tokio::task::JoinSet::new();
-    for n in 0..EACH {
-        sleep(world.dice.upto(Duration::from_secs(3))).await;
-        let began = world.now();
-        let told = Alike { kind, n, began }.told(Arc::clone(&world));
+    for n in 0..EVENTS_PER_KIND {
+        sleep(world.dice.duration_up_to(Duration::from_secs(3))).await;
+        let started = world.now();
+        let delivery = Alike { kind, n, started }.deliver_and_check(Arc::clone(&world));
         if kind == Kind::Ping {
-            told.await;
+            delivery.await;
         } else {
-            all.spawn(told);
+            all.spawn(delivery);
         }
     }
     all.join_all().await;
@@ -157,11 +158,12 @@ fn schedule(seed: u64) {
     let world = runtime.block_on(async {
         fastrand::seed(seed);
         let world = World::new(seed);
-        let monkey = tokio::spawn(World::monkey(world.clone()));
+        let monkey = tokio::spawn(World::run_chaos_monkey(world.clone()));
         let kinds = [Kind::SameId, Kind::SameContent, Kind::Ping];
-        let told = kinds.map(|kind| tokio::spawn(tell(world.clone(), kind)));
-        for told in told {
-            told.await
+        let tasks = kinds.map(|kind| tokio::spawn(deliver_events(world.clone(), kind)));
+        for tasks in tasks {
+            tasks
+                .await
                 .unwrap_or_else(|_| panic!("seed {seed}: see above"));
         }
         monkey.await.unwrap();
@@ -169,21 +171,21 @@ fn schedule(seed: u64) {
         world
     });
     drop(runtime);
-    check(seed, &world.held());
+    check(seed, &world.queued_messages());
 }
 
 /// Checks that possible duplicates are flagged: among messages with equal content, at most one has no flag. Also checks
 /// that an exact retry of an event with an id adds no message within the deduplication window.
-fn check(seed: u64, held: &[StoredMessage]) {
+fn check(seed: u64, queued: &[StoredMessage]) {
     let mut plain = HashSet::new();
     let mut copies: HashMap<String, u64> = HashMap::new();
-    for held in held {
-        let context = held.message.attribute("hookgate").unwrap();
-        let of = held.message.attribute("ce-source").unwrap();
-        let id = held.message.attribute("ce-id").unwrap();
+    for queued in queued {
+        let context = queued.message.attribute("hookgate").unwrap();
+        let event_source = queued.message.attribute("ce-source").unwrap();
+        let id = queued.message.attribute("ce-id").unwrap();
         let is_flagged = context.contains("possible-duplicate");
         assert!(
-            is_flagged || plain.insert((of, id)),
+            is_flagged || plain.insert((event_source, id)),
             "seed {seed}: a second {id} without a flag"
         );
         assert_eq!(
@@ -195,18 +197,18 @@ fn check(seed: u64, held: &[StoredMessage]) {
         let Some(label) = read["id"].as_str().filter(|label| label.starts_with('d')) else {
             continue;
         };
-        if let Some(before) = copies.insert(label.to_owned(), held.sent_at) {
-            let apart = Duration::from_millis(held.sent_at - before);
+        if let Some(before) = copies.insert(label.to_owned(), queued.sent_at) {
+            let interval = Duration::from_millis(queued.sent_at - before);
             assert!(
-                apart >= WINDOW,
-                "seed {seed}: {label} is doubled, {apart:?} apart"
+                interval >= WINDOW,
+                "seed {seed}: {label} is doubled, {interval:?} apart"
             );
         }
     }
 }
 
 #[test]
-fn whatever_fails_no_event_is_taken_for_another() {
+fn no_failure_causes_one_event_to_be_mistaken_for_another() {
     let first = setting("CHAOS_FROM", 0);
     let seeds = setting("CHAOS_SEEDS", SEEDS);
     for seed in first..first + seeds {

@@ -39,7 +39,7 @@ impl Life {
         Arc::new(Self(watch::channel(State::Running).0))
     }
 
-    pub fn is_over(&self) -> bool {
+    pub fn is_killed(&self) -> bool {
         *self.0.borrow() == State::Dead
     }
 
@@ -51,10 +51,10 @@ impl Life {
     /// Suspends the instance for `time`, like SIGSTOP followed by SIGCONT.
     pub fn stop_for(self: &Arc<Self>, time: Duration) {
         self.change(State::Running, State::Stopped);
-        let life = Arc::clone(self);
+        let liveness = Arc::clone(self);
         tokio::spawn(async move {
             sleep(time).await;
-            life.change(State::Stopped, State::Running);
+            liveness.change(State::Stopped, State::Running);
         });
     }
 
@@ -68,7 +68,7 @@ impl Life {
         });
     }
 
-    pub async fn over(&self) {
+    pub async fn until_killed(&self) {
         let _ = self
             .0
             .subscribe()
@@ -92,8 +92,8 @@ impl Life {
 /// The simulated outcome of a backend call.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Fate {
-    Fine,
-    Refused,
+    Success,
+    Rejected,
     Busy,
     LostBefore,
     LostAfter,
@@ -102,19 +102,19 @@ pub enum Fate {
 
 /// The outcome, delays and process faults that were chosen for one backend call.
 pub struct Course {
-    pub fate: Fate,
-    pub there: Duration,
-    pub back: Duration,
+    pub outcome: Fate,
+    pub request_delay: Duration,
+    pub response_delay: Duration,
     /// The instance is killed before it sends the request.
     pub dies_before: bool,
     /// The instance is suspended for this long just before it signs the request.
     pub stops: Option<Duration>,
     /// The instance is killed while the request is in transit.
-    pub dies_behind: bool,
+    pub killed_in_transit: bool,
 }
 
 enum Failure {
-    Refused,
+    Rejected,
     Busy,
     Ambiguous,
     LeaseEnded,
@@ -123,7 +123,7 @@ enum Failure {
 impl From<Failure> for StoreError {
     fn from(failure: Failure) -> Self {
         match failure {
-            Failure::Refused => Self::Refused("chaos".into()),
+            Failure::Rejected => Self::Refused("chaos".into()),
             Failure::Busy => Self::Busy("chaos".into()),
             _ => Self::Ambiguous("chaos".into()),
         }
@@ -133,7 +133,7 @@ impl From<Failure> for StoreError {
 impl From<Failure> for QueueError {
     fn from(failure: Failure) -> Self {
         match failure {
-            Failure::Refused => Self::Refused("chaos".into()),
+            Failure::Rejected => Self::Refused("chaos".into()),
             Failure::Busy => Self::Busy("chaos".into()),
             Failure::Ambiguous => Self::Ambiguous("chaos".into()),
             Failure::LeaseEnded => Self::LeaseEnded,
@@ -146,7 +146,7 @@ pub struct Faulty {
     pub pair: Arc<MemoryPair>,
     /// The shared claim store, which checks expiry with either its own clock or this instance's clock.
     pub store: Arc<MemoryStore>,
-    pub life: Arc<Life>,
+    pub liveness: Arc<Life>,
     pub dice: Arc<Dice>,
     pub clock: SharedClock,
     pub calls: Arc<AtomicU64>,
@@ -159,57 +159,57 @@ impl Faulty {
         lease: Option<&Deadline>,
         applied: impl Future<Output = T> + Send + 'static,
     ) -> Result<T, Failure> {
-        self.life.running().await;
-        let course = self.dice.course(longest);
-        if course.dies_before {
-            self.life.end();
+        self.liveness.running().await;
+        let call_plan = self.dice.plan_call(longest);
+        if call_plan.dies_before {
+            self.liveness.end();
         }
-        if let Some(time) = course.stops {
-            self.life.stop_for(time);
+        if let Some(time) = call_plan.stops {
+            self.liveness.stop_for(time);
         }
-        match course.fate {
-            Fate::Refused => {
-                self.life.running().await;
-                return Err(Failure::Refused);
+        match call_plan.outcome {
+            Fate::Rejected => {
+                self.liveness.running().await;
+                return Err(Failure::Rejected);
             }
             Fate::Busy => {
-                self.life.running().await;
+                self.liveness.running().await;
                 return Err(Failure::Busy);
             }
             Fate::Hangs => pending().await,
             Fate::LostBefore => {
-                sleep(course.there).await;
-                self.life.running().await;
+                sleep(call_plan.request_delay).await;
+                self.liveness.running().await;
                 return Err(Failure::Ambiguous);
             }
-            Fate::Fine | Fate::LostAfter => {}
+            Fate::Success | Fate::LostAfter => {}
         }
-        let life = Arc::clone(&self.life);
+        let liveness = Arc::clone(&self.liveness);
         let lease = lease.cloned();
-        let there = course.there;
-        let on_its_way = tokio::spawn(async move {
+        let request_delay = call_plan.request_delay;
+        let in_transit = tokio::spawn(async move {
             // A suspended process resumes here before it notices that its timeout has passed.
-            life.running().await;
+            liveness.running().await;
             // This is the point where the request is signed and immediately sent, so the lease is checked here.
             if lease.is_some_and(|lease| !lease.is_running()) {
                 return Err(Failure::LeaseEnded);
             }
-            if !there.is_zero() {
-                sleep(there).await;
+            if !request_delay.is_zero() {
+                sleep(request_delay).await;
             }
             Ok(applied.await)
         });
-        if course.dies_behind {
-            self.life.end();
+        if call_plan.killed_in_transit {
+            self.liveness.end();
         }
-        let answer = on_its_way.await.map_err(|_| Failure::Ambiguous)??;
-        if !course.back.is_zero() {
-            sleep(course.back).await;
+        let result = in_transit.await.map_err(|_| Failure::Ambiguous)??;
+        if !call_plan.response_delay.is_zero() {
+            sleep(call_plan.response_delay).await;
         }
-        self.life.running().await;
-        match course.fate {
+        self.liveness.running().await;
+        match call_plan.outcome {
             Fate::LostAfter => Err(Failure::Ambiguous),
-            _ => Ok(answer),
+            _ => Ok(result),
         }
     }
 
@@ -219,7 +219,7 @@ impl Faulty {
 }
 
 /// The maximum transit time of a request to the claim store. It exceeds the caller's timeout.
-const STORE_WAY: Duration = CALL_TIMEOUT.saturating_mul(3);
+const MAX_STORE_TRANSIT: Duration = CALL_TIMEOUT.saturating_mul(3);
 
 // These methods are not `async fn`, because a call must be counted when it is made, even if its future is never polled.
 #[allow(
@@ -236,7 +236,7 @@ impl ClaimStore for Faulty {
         let request = request.clone();
         async move {
             let claim = async move { store.claim(&request).await };
-            self.call(STORE_WAY, None, claim).await?
+            self.call(MAX_STORE_TRANSIT, None, claim).await?
         }
     }
 
@@ -249,7 +249,7 @@ impl ClaimStore for Faulty {
         let settlement = settlement.clone();
         async move {
             let settle = async move { store.settle(&settlement).await };
-            self.call(STORE_WAY, None, settle).await?
+            self.call(MAX_STORE_TRANSIT, None, settle).await?
         }
     }
 
@@ -257,34 +257,37 @@ impl ClaimStore for Faulty {
         &self,
         key: &str,
         token: ClaimToken,
-        how: Release,
+        mode: Release,
     ) -> impl Future<Output = Result<(), StoreError>> + Send {
         self.count();
         let store = Arc::clone(&self.store);
         let key = key.to_owned();
         async move {
-            let release = async move { store.release(&key, token, how).await };
-            self.call(STORE_WAY, None, release).await?
+            let release = async move { store.release(&key, token, mode).await };
+            self.call(MAX_STORE_TRANSIT, None, release).await?
         }
     }
 
     fn forget(
         &self,
         key: &str,
-        asked: &ReopenRequest,
+        request: &ReopenRequest,
     ) -> impl Future<Output = Result<bool, StoreError>> + Send {
         self.count();
         let store = Arc::clone(&self.store);
         let key = key.to_owned();
-        let asked = asked.clone();
+        let request = request.clone();
         async move {
-            let forget = async move { store.forget(&key, &asked).await };
-            self.call(STORE_WAY, None, forget).await?
+            let forget = async move { store.forget(&key, &request).await };
+            self.call(MAX_STORE_TRANSIT, None, forget).await?
         }
     }
 
-    async fn look(&self, key: &str) -> Result<Option<hookgate_backend::store::Claim>, StoreError> {
-        self.store.look(key).await
+    async fn get_claim(
+        &self,
+        key: &str,
+    ) -> Result<Option<hookgate_backend::store::Claim>, StoreError> {
+        self.store.get_claim(key).await
     }
 }
 

@@ -13,41 +13,42 @@ use tokio::time::{Instant, sleep, timeout};
 use super::world::{Instance, World};
 
 /// A limit on retries, higher than any schedule needs once its faults have stopped.
-const MOST_ATTEMPTS: u64 = 5_000;
+const MAX_ATTEMPTS: u64 = 5_000;
 
 /// The history of one event from the provider's point of view.
 #[derive(Debug)]
 pub struct Story {
     pub id: String,
     /// The time at which the first request was sent.
-    pub began: Instant,
+    pub started: Instant,
     /// The time at which the provider received the first 2xx.
     pub acknowledged: Instant,
 }
 
 pub async fn delivers(world: Arc<World>, n: usize) -> Story {
-    sleep(world.dice.upto(Duration::from_secs(4))).await;
+    sleep(world.dice.duration_up_to(Duration::from_secs(4))).await;
     let id = format!("e{n}");
     let key = ["a", "b"][n % 2];
-    let began = Instant::now();
-    for _ in 0..MOST_ATTEMPTS {
+    let started = Instant::now();
+    for _ in 0..MAX_ATTEMPTS {
         // A different gateway version or configuration may derive a different ordering key for the same event.
         let key = if world.dice.one_in(8) { "other" } else { key };
         world.dice.tally.lock().unwrap().attempts += 1;
         let outcome = attempt(&world, &id, key).await;
         if matches!(outcome, Some(Outcome::Accepted(_) | Outcome::Duplicate(_))) {
-            let held = world.held();
+            let queued = world.queued_messages();
             let is_held = |id: &str| {
-                held.iter()
-                    .any(|held| held.message.attribute("ce-id") == Some(id))
+                queued
+                    .iter()
+                    .any(|queued| queued.message.attribute("ce-id") == Some(id))
             };
             assert!(is_held(&id), "{id} was acknowledged and is in no queue");
             // The response may also be lost, in which case the provider retries.
-            if !world.dice.is_trouble(20) {
+            if !world.dice.should_inject_fault(20) {
                 let acknowledged = Instant::now();
                 return Story {
                     id,
-                    began,
+                    started,
                     acknowledged,
                 };
             }
@@ -67,15 +68,15 @@ async fn attempt(world: &World, id: &str, key: &str) -> Option<Outcome> {
     let Instance {
         gateway,
         source,
-        life,
+        liveness,
         ..
     } = world.any();
-    let patience = world.dice.pick(&[20, 150, 1000].map(Duration::from_millis));
-    let answer = gateway.deliver(&source, delivery(id, key), Instant::now(), Arc::new(()));
+    let wait_limit = world.dice.pick(&[20, 150, 1000].map(Duration::from_millis));
+    let response = gateway.deliver(&source, delivery(id, key), Instant::now(), Arc::new(()));
     tokio::select! {
         biased;
-        () = life.over() => None,
-        outcome = timeout(patience, answer) => outcome.ok(),
+        () = liveness.until_killed() => None,
+        outcome = timeout(wait_limit, response) => outcome.ok(),
     }
 }
 

@@ -11,13 +11,13 @@ use tokio::time::{Instant, sleep, timeout};
 use super::provider::delivery;
 use super::world::World;
 
-const PATIENCE: Duration = Duration::from_millis(100);
-const WORK: Duration = Duration::from_millis(150);
+const PROVIDER_TIMEOUT: Duration = Duration::from_millis(100);
+const PROCESSING_TIME: Duration = Duration::from_millis(150);
 const RETRIES: u32 = 3;
 
 #[tokio::test(start_paused = true)]
-async fn of_32_copies_through_two_instances_one_is_accepted_and_the_rest_are_duplicates() {
-    let world = World::calm();
+async fn one_of_32_copies_at_two_instances_is_accepted_and_the_rest_are_duplicates() {
+    let world = World::without_faults();
     let copies: Vec<_> = (0..32)
         .map(|_| {
             let world = world.clone();
@@ -45,13 +45,16 @@ async fn of_32_copies_through_two_instances_one_is_accepted_and_the_rest_are_dup
             other => panic!("{other:?}"),
         }
     }
-    assert_eq!((accepted, others, world.held().len()), (1, 31, 1));
+    assert_eq!(
+        (accepted, others, world.queued_messages().len()),
+        (1, 31, 1)
+    );
 }
 
 /// Acts as a provider that waits 100 ms for a 2xx and retries three times. Returns the number of attempts.
 async fn provider<F: Future>(mut handle: impl FnMut() -> F) -> u32 {
     for attempt in 1..=1 + RETRIES {
-        if timeout(PATIENCE, handle()).await.is_ok() {
+        if timeout(PROVIDER_TIMEOUT, handle()).await.is_ok() {
             return attempt;
         }
     }
@@ -59,18 +62,18 @@ async fn provider<F: Future>(mut handle: impl FnMut() -> F) -> u32 {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_receiver_that_works_before_it_answers_is_sent_the_event_again_and_again() {
-    let begun = Cell::new(0);
+async fn a_receiver_that_processes_before_responding_gets_repeated_deliveries() {
+    let started_count = Cell::new(0);
     let attempts = provider(|| async {
-        begun.set(begun.get() + 1);
-        sleep(WORK).await;
+        started_count.set(started_count.get() + 1);
+        sleep(PROCESSING_TIME).await;
     });
-    assert_eq!((attempts.await, begun.get()), (4, 4));
+    assert_eq!((attempts.await, started_count.get()), (4, 4));
 }
 
 #[tokio::test(start_paused = true)]
-async fn work_behind_the_queue_that_outlasts_the_provider_is_one_attempt_and_one_message() {
-    let world = World::calm();
+async fn a_consumer_slower_than_the_provider_timeout_causes_one_attempt_and_one_message() {
+    let world = World::without_faults();
     let consumer = {
         let world = world.clone();
         tokio::spawn(async move {
@@ -79,9 +82,9 @@ async fn work_behind_the_queue_that_outlasts_the_provider_is_one_attempt_and_one
             while world.pair.queue.list(after, 1).unwrap().is_empty() {
                 sleep(Duration::from_millis(1)).await;
             }
-            while let Some(held) = world.pair.queue.list(after, 1).unwrap().pop() {
-                after = held.sequence;
-                sleep(WORK).await;
+            while let Some(queued) = world.pair.queue.list(after, 1).unwrap().pop() {
+                after = queued.sequence;
+                sleep(PROCESSING_TIME).await;
                 done += 1;
             }
             done
@@ -90,15 +93,15 @@ async fn work_behind_the_queue_that_outlasts_the_provider_is_one_attempt_and_one
     let instance = world.any();
     let attempts = provider(|| async {
         let delivery = delivery("order-7", "k");
-        let answer = instance.gateway.deliver(
+        let response = instance.gateway.deliver(
             &instance.source,
             delivery,
             Instant::now(),
             std::sync::Arc::new(()),
         );
-        assert!(matches!(answer.await, Outcome::Accepted(_)));
+        assert!(matches!(response.await, Outcome::Accepted(_)));
     });
     assert_eq!(attempts.await, 1);
     assert_eq!(consumer.await.unwrap(), 1, "worked on once");
-    assert_eq!(world.held().len(), 1);
+    assert_eq!(world.queued_messages().len(), 1);
 }

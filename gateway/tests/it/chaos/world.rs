@@ -52,10 +52,10 @@ impl Clock for Paused {
 #[derive(Debug, Default, Clone)]
 pub struct Tally {
     pub calls: u64,
-    pub refused: u64,
+    pub rejected: u64,
     pub busy: u64,
     pub lost_before: u64,
-    pub lost_behind: u64,
+    pub lost_after: u64,
     pub hung: u64,
     pub killed: u64,
     pub stopped: u64,
@@ -67,10 +67,10 @@ impl Tally {
     fn numbers(&mut self) -> [&mut u64; 10] {
         [
             &mut self.calls,
-            &mut self.refused,
+            &mut self.rejected,
             &mut self.busy,
             &mut self.lost_before,
-            &mut self.lost_behind,
+            &mut self.lost_after,
             &mut self.hung,
             &mut self.killed,
             &mut self.stopped,
@@ -81,8 +81,8 @@ impl Tally {
 
     pub fn add(&mut self, other: &Self) {
         let mut other = other.clone();
-        for (sum, more) in self.numbers().into_iter().zip(other.numbers()) {
-            *sum += *more;
+        for (sum, addend) in self.numbers().into_iter().zip(other.numbers()) {
+            *sum += *addend;
         }
     }
 
@@ -96,16 +96,16 @@ impl Tally {
 pub struct Dice {
     random: Mutex<fastrand::Rng>,
     /// The percentage of calls that fail.
-    trouble: u64,
+    fault_rate: u64,
     start: Instant,
     pub tally: Mutex<Tally>,
 }
 
 impl Dice {
-    fn new(seed: u64, trouble: u64) -> Arc<Self> {
+    fn new(seed: u64, fault_rate: u64) -> Arc<Self> {
         Arc::new(Self {
             random: Mutex::new(fastrand::Rng::with_seed(seed)),
-            trouble,
+            fault_rate,
             start: Instant::now(),
             tally: Mutex::default(),
         })
@@ -123,54 +123,54 @@ impl Dice {
         from[usize::try_from(self.roll(from.len() as u64)).unwrap()]
     }
 
-    pub fn upto(&self, longest: Duration) -> Duration {
+    pub fn duration_up_to(&self, longest: Duration) -> Duration {
         Duration::from_millis(self.roll(u64::try_from(longest.as_millis()).unwrap() + 1))
     }
 
-    pub fn is_trouble(&self, of_100: u64) -> bool {
-        self.start.elapsed() < FAULTS_END && self.roll(100) < of_100
+    pub fn should_inject_fault(&self, percent: u64) -> bool {
+        self.start.elapsed() < FAULTS_END && self.roll(100) < percent
     }
 
     /// Chooses the outcome and delays of a call whose transit time is at most `longest`.
-    pub fn course(&self, longest: Duration) -> Course {
-        let mut course = Course {
-            fate: Fate::Fine,
-            there: Duration::ZERO,
-            back: Duration::ZERO,
-            dies_before: self.is_trouble(self.trouble / 10),
+    pub fn plan_call(&self, longest: Duration) -> Course {
+        let mut call_plan = Course {
+            outcome: Fate::Success,
+            request_delay: Duration::ZERO,
+            response_delay: Duration::ZERO,
+            dies_before: self.should_inject_fault(self.fault_rate / 10),
             stops: None,
-            dies_behind: self.is_trouble(self.trouble / 10),
+            killed_in_transit: self.should_inject_fault(self.fault_rate / 10),
         };
-        if self.is_trouble(self.trouble / 10) {
-            course.stops = Some(self.upto(self.pick(&[LEASE, 2 * WINDOW])));
+        if self.should_inject_fault(self.fault_rate / 10) {
+            call_plan.stops = Some(self.duration_up_to(self.pick(&[LEASE, 2 * WINDOW])));
         }
         let mut tally = self.tally.lock().unwrap();
         tally.calls += 1;
-        tally.stopped += u64::from(course.stops.is_some());
-        tally.killed += u64::from(course.dies_before || course.dies_behind);
-        if !self.is_trouble(self.trouble) {
-            return course;
+        tally.stopped += u64::from(call_plan.stops.is_some());
+        tally.killed += u64::from(call_plan.dies_before || call_plan.killed_in_transit);
+        if !self.should_inject_fault(self.fault_rate) {
+            return call_plan;
         }
-        course.there = self.pick(&[Duration::ZERO, self.upto(longest)]);
-        course.back = self.pick(&[Duration::ZERO, self.upto(longest)]);
-        let fates = [
-            Fate::Fine,
-            Fate::Refused,
+        call_plan.request_delay = self.pick(&[Duration::ZERO, self.duration_up_to(longest)]);
+        call_plan.response_delay = self.pick(&[Duration::ZERO, self.duration_up_to(longest)]);
+        let outcomes = [
+            Fate::Success,
+            Fate::Rejected,
             Fate::Busy,
             Fate::LostBefore,
             Fate::LostAfter,
             Fate::Hangs,
         ];
-        course.fate = self.pick(&fates);
-        match course.fate {
-            Fate::Fine => {}
-            Fate::Refused => tally.refused += 1,
+        call_plan.outcome = self.pick(&outcomes);
+        match call_plan.outcome {
+            Fate::Success => {}
+            Fate::Rejected => tally.rejected += 1,
             Fate::Busy => tally.busy += 1,
             Fate::LostBefore => tally.lost_before += 1,
-            Fate::LostAfter => tally.lost_behind += 1,
+            Fate::LostAfter => tally.lost_after += 1,
             Fate::Hangs => tally.hung += 1,
         }
-        course
+        call_plan
     }
 }
 
@@ -181,7 +181,7 @@ pub struct Instance {
     pub source: Arc<Source>,
     /// A source that treats every delivery as a new event.
     pub thin: Arc<Source>,
-    pub life: Arc<Life>,
+    pub liveness: Arc<Life>,
 }
 
 /// All the state of one schedule.
@@ -207,21 +207,21 @@ enum Judge {
 
 impl World {
     pub fn new(seed: u64) -> Arc<Self> {
-        let trouble = [10, 30, 60][usize::try_from(seed % 3).unwrap()];
-        Self::with(seed, trouble)
+        let fault_rate = [10, 30, 60][usize::try_from(seed % 3).unwrap()];
+        Self::with_fault_rate(seed, fault_rate)
     }
 
     /// Creates an environment without faults.
-    pub fn calm() -> Arc<Self> {
-        Self::with(0, 0)
+    pub fn without_faults() -> Arc<Self> {
+        Self::with_fault_rate(0, 0)
     }
 
-    fn with(seed: u64, trouble: u64) -> Arc<Self> {
+    fn with_fault_rate(seed: u64, fault_rate: u64) -> Arc<Self> {
         let start = Instant::now();
         let clock: SharedClock = Arc::new(Paused { start, ahead_ms: 0 });
         let mut world = Self {
             pair: Arc::new(MemoryPair::new(&clock, WINDOW)),
-            dice: Dice::new(seed, trouble),
+            dice: Dice::new(seed, fault_rate),
             instances: Mutex::default(),
             in_flight: InFlightPolicy::Wait,
             judges: Judge::Store,
@@ -240,14 +240,14 @@ impl World {
         let ahead_ms = self.dice.pick(&[0, 0, SKEW_MS]);
         let start = self.start;
         let clock: SharedClock = Arc::new(Paused { start, ahead_ms });
-        let life = Life::new();
+        let liveness = Life::new();
         let backend = Faulty {
             pair: Arc::clone(&self.pair),
             store: Arc::new(match self.judges {
-                Judge::Store => self.pair.store.judged_by(Arc::clone(&self.clock)),
-                Judge::Gateways => self.pair.store.judged_by(Arc::clone(&clock)),
+                Judge::Store => self.pair.store.with_clock(Arc::clone(&self.clock)),
+                Judge::Gateways => self.pair.store.with_clock(Arc::clone(&clock)),
             }),
-            life: Arc::clone(&life),
+            liveness: Arc::clone(&liveness),
             dice: Arc::clone(&self.dice),
             clock: Arc::clone(&clock),
             calls: Arc::clone(&self.calls),
@@ -270,36 +270,37 @@ impl World {
             gateway,
             source,
             thin,
-            life,
+            liveness,
         }
     }
 
     /// Returns a random instance, restarting it first if it was killed.
     pub fn any(&self) -> Instance {
         let mut instances = self.instances.lock().unwrap();
-        let place = usize::try_from(self.dice.roll(instances.len() as u64)).unwrap();
-        if instances[place].life.is_over() {
-            instances[place] = self.instance();
+        let index = usize::try_from(self.dice.roll(instances.len() as u64)).unwrap();
+        if instances[index].liveness.is_killed() {
+            instances[index] = self.instance();
         }
-        instances[place].clone()
+        instances[index].clone()
     }
 
     /// Suspends and kills instances at random times until the fault period ends.
-    pub async fn monkey(world: Arc<Self>) {
+    pub async fn run_chaos_monkey(world: Arc<Self>) {
         while world.start.elapsed() < FAULTS_END {
-            sleep(Duration::from_millis(20) + world.dice.upto(Duration::from_secs(1))).await;
-            if !world.dice.is_trouble(world.dice.trouble) {
+            sleep(Duration::from_millis(20) + world.dice.duration_up_to(Duration::from_secs(1)))
+                .await;
+            if !world.dice.should_inject_fault(world.dice.fault_rate) {
                 continue;
             }
-            let life = world.any().life;
+            let liveness = world.any().liveness;
             if world.dice.one_in(2) {
                 world.dice.tally.lock().unwrap().killed += 1;
-                life.end();
+                liveness.end();
             } else {
                 world.dice.tally.lock().unwrap().stopped += 1;
                 let longest = world.dice.pick(&[LEASE, WINDOW, 2 * WINDOW]);
-                let time = world.dice.upto(longest);
-                life.stop_for(time);
+                let time = world.dice.duration_up_to(longest);
+                liveness.stop_for(time);
             }
         }
     }
@@ -313,7 +314,7 @@ impl World {
         self.calls.load(Ordering::SeqCst)
     }
 
-    pub fn held(&self) -> Vec<StoredMessage> {
+    pub fn queued_messages(&self) -> Vec<StoredMessage> {
         self.pair.queue.messages()
     }
 

@@ -83,8 +83,8 @@ impl QueueBench for Bench<MemoryPair> {
         &self.backend.queue
     }
 
-    async fn held(&self, groups: &[&str]) -> Vec<Message> {
-        of_groups(&self.backend.queue, groups)
+    async fn queued_messages(&self, groups: &[&str]) -> Vec<Message> {
+        messages_in_groups(&self.backend.queue, groups)
     }
 }
 
@@ -103,14 +103,14 @@ impl QueueBench for Bench<Embedded> {
         &self.backend
     }
 
-    async fn held(&self, groups: &[&str]) -> Vec<Message> {
-        of_groups(&self.backend, groups)
+    async fn queued_messages(&self, groups: &[&str]) -> Vec<Message> {
+        messages_in_groups(&self.backend, groups)
     }
 }
 
-fn of_groups(queue: &impl Browse, groups: &[&str]) -> Vec<Message> {
-    let held = queue.list(0, usize::MAX).unwrap();
-    let messages = held.into_iter().map(|held| held.message);
+fn messages_in_groups(queue: &impl Browse, groups: &[&str]) -> Vec<Message> {
+    let queued = queue.list(0, usize::MAX).unwrap();
+    let messages = queued.into_iter().map(|queued| queued.message);
     messages
         .filter(|message| groups.contains(&message.group_id.as_str()))
         .collect()

@@ -9,44 +9,56 @@ use hookgate_backend::store::{
 };
 use hookgate_backend::{AcceptRequest, AcceptResult, AtomicAccept};
 
-use super::{LEASE, QueueBench, StoreBench, accepted, answer_of, fresh, message, open, request};
+use super::{
+    LEASE, QueueBench, StoreBench, accepted, fresh, message, open, request, response_body_of,
+};
 
 async fn an_event_is_claimed_sent_settled_and_then_a_duplicate(
     bench: impl StoreBench + QueueBench,
 ) {
-    let mine = request(&fresh("story"));
+    let own_request = request(&fresh("story"));
     let lease = bench.lease(LEASE);
-    let grant = bench.own(&mine).await;
-    let sent = message(&mine.key, &grant.group, "body");
+    let grant = bench.expect_grant(&own_request).await;
+    let sent = message(&own_request.key, &grant.group, "body");
     let confirmed = bench.queue().send(&sent, &lease).await.unwrap();
-    assert_eq!(confirmed, bench.says(SendResult::New));
+    assert_eq!(confirmed, bench.expected_result(SendResult::New));
     bench
-        .settle(&mine.key, &accepted(bench.now(), mine.token, 0, "first"))
+        .settle(
+            &own_request.key,
+            &accepted(bench.now(), own_request.token, 0, "first"),
+        )
         .await;
-    let ClaimResult::Duplicate(claim) = bench.claim(&request(&mine.key)).await else {
+    let ClaimResult::Duplicate(claim) = bench.claim(&request(&own_request.key)).await else {
         panic!("not a duplicate")
     };
-    assert_eq!(answer_of(&claim), b"first");
-    assert_eq!(bench.held(&[&grant.group]).await, [sent]);
+    assert_eq!(response_body_of(&claim), b"first");
+    assert_eq!(bench.queued_messages(&[&grant.group]).await, [sent]);
 }
 
-async fn a_taker_that_sends_inside_the_window_adds_nothing(bench: impl StoreBench + QueueBench) {
+async fn a_send_after_a_takeover_is_deduplicated_inside_the_window(
+    bench: impl StoreBench + QueueBench,
+) {
     let dead = request(&fresh("taker"));
     let lease = bench.lease(LEASE);
-    let grant = bench.own(&dead).await;
+    let grant = bench.expect_grant(&dead).await;
     let sent = message(&dead.key, &grant.group, "dead owner's");
     bench.queue().send(&sent, &lease).await.unwrap();
     bench.pass(LEASE).await;
-    let mut taker = request(&dead.key);
-    taker.group = "what the taker would have chosen".into();
+    let mut takeover_request = request(&dead.key);
+    takeover_request.group = "what the taker would have chosen".into();
     let lease = bench.lease(LEASE);
-    let grant = bench.own(&taker).await;
+    let grant = bench.expect_grant(&takeover_request).await;
     let copy = message(&dead.key, &grant.group, "taker's");
     assert_eq!(
         bench.queue().send(&copy, &lease).await.unwrap(),
-        bench.says(SendResult::Deduplicated)
+        bench.expected_result(SendResult::Deduplicated)
     );
-    assert_eq!(bench.held(&[&grant.group, &taker.group]).await, [sent]);
+    assert_eq!(
+        bench
+            .queued_messages(&[&grant.group, &takeover_request.group])
+            .await,
+        [sent]
+    );
 }
 
 /// A backend under test that can claim and enqueue an event in one transaction.
@@ -59,14 +71,14 @@ trait FusedBench: StoreBench + QueueBench {
         self.atomic().accept(acceptance.clone()).await.unwrap()
     }
 
-    fn acceptance(&self, key: &str, answer: &str) -> AcceptRequest {
+    fn acceptance(&self, key: &str, response_body: &str) -> AcceptRequest {
         AcceptRequest {
             key: key.to_owned(),
             claim: Claim {
                 group: key.to_owned(),
-                ..accepted(self.now(), ClaimToken::new(), 0, answer)
+                ..accepted(self.now(), ClaimToken::new(), 0, response_body)
             },
-            message: message(key, key, answer),
+            message: message(key, key, response_body),
             closes: None,
         }
     }
@@ -80,14 +92,17 @@ impl FusedBench for super::bench::Bench<hookgate_embedded::Embedded> {
     }
 }
 
-async fn an_acceptance_is_a_claim_and_a_message_at_once(bench: impl FusedBench) {
+async fn an_acceptance_writes_a_claim_and_a_message_atomically(bench: impl FusedBench) {
     let acceptance = bench.acceptance(&fresh("both"), "first");
     assert_eq!(bench.accept(&acceptance).await, AcceptResult::New);
     assert_eq!(
-        bench.look(&acceptance.key).await,
+        bench.lookup(&acceptance.key).await,
         Some(acceptance.claim.clone())
     );
-    assert_eq!(bench.held(&[&acceptance.key]).await, [acceptance.message]);
+    assert_eq!(
+        bench.queued_messages(&[&acceptance.key]).await,
+        [acceptance.message]
+    );
     let claimed = bench.claim(&request(&acceptance.key)).await;
     assert_eq!(claimed, ClaimResult::Duplicate(Box::new(acceptance.claim)));
 }
@@ -103,7 +118,7 @@ async fn an_acceptance_looks_for_duplicates_inside_its_transaction(bench: impl F
         other => panic!("{other:?}"),
     };
     assert_eq!(*duplicate, new.claim);
-    assert_eq!(bench.held(&[&key]).await, [new.message]);
+    assert_eq!(bench.queued_messages(&[&key]).await, [new.message]);
 }
 
 async fn an_open_record_is_closed_by_its_token_with_its_generation(bench: impl FusedBench) {
@@ -119,19 +134,19 @@ async fn an_open_record_is_closed_by_its_token_with_its_generation(bench: impl F
             AcceptResult::Open(Box::new(left.clone()))
         );
     }
-    assert!(bench.held(&[&key]).await.is_empty());
+    assert!(bench.queued_messages(&[&key]).await.is_empty());
     closing.closes = Some(token);
     closing.claim.generation = 1;
     closing.message.deduplication_id = format!("{key}~1");
     assert_eq!(bench.accept(&closing).await, AcceptResult::New);
-    assert_eq!(bench.look(&key).await, Some(closing.claim));
-    assert_eq!(bench.held(&[&key]).await, [closing.message]);
+    assert_eq!(bench.lookup(&key).await, Some(closing.claim));
+    assert_eq!(bench.queued_messages(&[&key]).await, [closing.message]);
 }
 
-async fn a_claim_at_work_is_an_open_record_to_an_acceptance(bench: impl FusedBench) {
+async fn an_acceptance_sees_an_in_flight_claim_as_an_open_record(bench: impl FusedBench) {
     let owner = request(&fresh("at-work"));
     let lease = bench.lease(LEASE);
-    bench.own(&owner).await;
+    bench.expect_grant(&owner).await;
     let mut taking = bench.acceptance(&owner.key, "taker");
     let found = bench.accept(&taking).await;
     assert!(matches!(found, AcceptResult::Open(claim) if claim.token == owner.token));
@@ -151,27 +166,30 @@ async fn a_claim_at_work_is_an_open_record_to_an_acceptance(bench: impl FusedBen
     bench
         .settle(&owner.key, &accepted(bench.now(), owner.token, 0, "owner"))
         .await;
-    assert_eq!(answer_of(&bench.look(&owner.key).await.unwrap()), b"taker");
-    assert_eq!(bench.held(&[&owner.key]).await.len(), 1);
+    assert_eq!(
+        response_body_of(&bench.lookup(&owner.key).await.unwrap()),
+        b"taker"
+    );
+    assert_eq!(bench.queued_messages(&[&owner.key]).await.len(), 1);
 }
 
-async fn an_acceptance_of_what_was_sent_before_adds_no_message(bench: impl FusedBench) {
+async fn accepting_an_already_sent_event_adds_no_message(bench: impl FusedBench) {
     let dead = request(&fresh("sent"));
     let lease = bench.lease(LEASE);
-    bench.own(&dead).await;
+    bench.expect_grant(&dead).await;
     let sent = message(&dead.key, &dead.key, "dead owner's");
     bench.queue().send(&sent, &lease).await.unwrap();
     let mut taking = bench.acceptance(&dead.key, "taker");
     taking.closes = Some(dead.token);
     assert_eq!(bench.accept(&taking).await, AcceptResult::New);
     assert_eq!(
-        bench.look(&dead.key).await.unwrap().state,
+        bench.lookup(&dead.key).await.unwrap().state,
         ClaimState::Accepted
     );
-    assert_eq!(bench.held(&[&dead.key]).await, [sent]);
+    assert_eq!(bench.queued_messages(&[&dead.key]).await, [sent]);
 }
 
-async fn what_an_acceptance_sent_is_remembered_for_the_window(bench: impl FusedBench) {
+async fn a_message_sent_by_an_acceptance_is_deduplicated_for_the_window(bench: impl FusedBench) {
     for generation in [0, 1] {
         let key = fresh("remembered");
         let mut acceptance = bench.acceptance(&key, "first");
@@ -198,7 +216,7 @@ async fn what_an_acceptance_sent_is_remembered_for_the_window(bench: impl FusedB
 macro_rules! pair {
     ($($name:ident),*) => {$(contract!($name:
         an_event_is_claimed_sent_settled_and_then_a_duplicate,
-        a_taker_that_sends_inside_the_window_adds_nothing,
+        a_send_after_a_takeover_is_deduplicated_inside_the_window,
     );)*};
 }
 
@@ -217,11 +235,11 @@ mod atomic {
     }
 
     atomic!(
-        an_acceptance_is_a_claim_and_a_message_at_once,
+        an_acceptance_writes_a_claim_and_a_message_atomically,
         an_acceptance_looks_for_duplicates_inside_its_transaction,
         an_open_record_is_closed_by_its_token_with_its_generation,
-        a_claim_at_work_is_an_open_record_to_an_acceptance,
-        an_acceptance_of_what_was_sent_before_adds_no_message,
-        what_an_acceptance_sent_is_remembered_for_the_window,
+        an_acceptance_sees_an_in_flight_claim_as_an_open_record,
+        accepting_an_already_sent_event_adds_no_message,
+        a_message_sent_by_an_acceptance_is_deduplicated_for_the_window,
     );
 }

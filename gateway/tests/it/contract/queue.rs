@@ -10,7 +10,7 @@ use hookgate_backend::queue::{QueueError, SendResult};
 
 use super::{LEASE, QueueBench, fresh, message};
 
-const SHORT: Duration = Duration::from_millis(1);
+const MARGIN: Duration = Duration::from_millis(1);
 
 async fn send(bench: &impl QueueBench, id: &str, group: &str, body: &str) -> SendResult {
     use hookgate_backend::queue::EventQueue as _;
@@ -20,39 +20,39 @@ async fn send(bench: &impl QueueBench, id: &str, group: &str, body: &str) -> Sen
 }
 
 async fn bodies(bench: &impl QueueBench, groups: &[&str]) -> Vec<String> {
-    let held = bench.held(groups).await;
-    let bodies = held.iter().map(|message| message.body.to_vec());
+    let queued = bench.queued_messages(groups).await;
+    let bodies = queued.iter().map(|message| message.body.to_vec());
     bodies
         .map(|body| String::from_utf8(body).unwrap())
         .collect()
 }
 
-async fn messages_of_a_group_keep_their_order_and_all_they_carry(bench: impl QueueBench) {
+async fn messages_of_a_group_keep_their_order_and_contents(bench: impl QueueBench) {
     let a = fresh("a");
     let b = fresh("b");
     for n in 0..10 {
         for group in [&a, &b] {
             let sent = send(&bench, &format!("{group}-{n}"), group, &format!("b{n}")).await;
-            assert_eq!(sent, bench.says(SendResult::New));
+            assert_eq!(sent, bench.expected_result(SendResult::New));
         }
     }
     let expected: Vec<_> = (0..10)
         .map(|n| message(&format!("{a}-{n}"), &a, &format!("b{n}")))
         .collect();
-    assert_eq!(bench.held(&[&a]).await, expected);
-    assert_eq!(bench.held(&[&b]).await.len(), 10);
+    assert_eq!(bench.queued_messages(&[&a]).await, expected);
+    assert_eq!(bench.queued_messages(&[&b]).await.len(), 10);
 }
 
 async fn a_copy_inside_the_window_is_not_kept(bench: impl QueueBench) {
     let id = fresh("copy");
     assert_eq!(
         send(&bench, &id, &id, "first").await,
-        bench.says(SendResult::New)
+        bench.expected_result(SendResult::New)
     );
     bench.pass(bench.window().saturating_sub(LEASE)).await;
     assert_eq!(
         send(&bench, &id, &id, "second").await,
-        bench.says(SendResult::Deduplicated)
+        bench.expected_result(SendResult::Deduplicated)
     );
     assert_eq!(bodies(&bench, &[&id]).await, ["first"]);
 }
@@ -60,21 +60,21 @@ async fn a_copy_inside_the_window_is_not_kept(bench: impl QueueBench) {
 async fn the_window_counts_from_the_copy_that_was_kept(bench: impl QueueBench) {
     let id = fresh("window");
     send(&bench, &id, &id, "first").await;
-    bench.pass(bench.window().saturating_sub(SHORT)).await;
+    bench.pass(bench.window().saturating_sub(MARGIN)).await;
     assert_eq!(
         send(&bench, &id, &id, "second").await,
-        bench.says(SendResult::Deduplicated)
+        bench.expected_result(SendResult::Deduplicated)
     );
-    bench.pass(SHORT).await;
+    bench.pass(MARGIN).await;
     assert_eq!(
         send(&bench, &id, &id, "third").await,
-        bench.says(SendResult::New)
+        bench.expected_result(SendResult::New)
     );
     assert_eq!(bodies(&bench, &[&id]).await, ["first", "third"]);
     bench.pass(bench.window().saturating_sub(LEASE)).await;
     assert_eq!(
         send(&bench, &id, &id, "fourth").await,
-        bench.says(SendResult::Deduplicated)
+        bench.expected_result(SendResult::Deduplicated)
     );
 }
 
@@ -83,19 +83,19 @@ async fn equal_ids_of_two_generations_are_two_messages(bench: impl QueueBench) {
     let later = format!("{id}~1");
     assert_eq!(
         send(&bench, &id, &id, "g0").await,
-        bench.says(SendResult::New)
+        bench.expected_result(SendResult::New)
     );
     assert_eq!(
         send(&bench, &later, &id, "g1").await,
-        bench.says(SendResult::New)
+        bench.expected_result(SendResult::New)
     );
     assert_eq!(
         send(&bench, &id, &id, "g0").await,
-        bench.says(SendResult::Deduplicated)
+        bench.expected_result(SendResult::Deduplicated)
     );
     assert_eq!(
         send(&bench, &later, &id, "g1").await,
-        bench.says(SendResult::Deduplicated)
+        bench.expected_result(SendResult::Deduplicated)
     );
     assert_eq!(bodies(&bench, &[&id]).await, ["g0", "g1"]);
 }
@@ -104,21 +104,18 @@ async fn an_owner_whose_lease_ended_does_not_send(bench: impl QueueBench) {
     use hookgate_backend::queue::EventQueue as _;
     let id = fresh("ended");
     let lease = bench.lease(LEASE);
-    bench.pass(LEASE + SHORT).await;
-    let refused = bench.queue().send(&message(&id, &id, "late"), &lease).await;
-    assert!(
-        matches!(refused, Err(QueueError::LeaseEnded)),
-        "{refused:?}"
-    );
-    assert!(bench.held(&[&id]).await.is_empty());
+    bench.pass(LEASE + MARGIN).await;
+    let result = bench.queue().send(&message(&id, &id, "late"), &lease).await;
+    assert!(matches!(result, Err(QueueError::LeaseEnded)), "{result:?}");
+    assert!(bench.queued_messages(&[&id]).await.is_empty());
     // The failed send did not record the deduplication id either.
     assert_eq!(
         send(&bench, &id, &id, "next").await,
-        bench.says(SendResult::New)
+        bench.expected_result(SendResult::New)
     );
 }
 
-async fn of_concurrent_copies_one_is_kept(bench: impl QueueBench) {
+async fn only_one_concurrent_copy_is_kept(bench: impl QueueBench) {
     let id = fresh("race");
     let copies = tokio::join!(
         send(&bench, &id, &id, "a"),
@@ -132,18 +129,18 @@ async fn of_concurrent_copies_one_is_kept(bench: impl QueueBench) {
         SendResult::Deduplicated,
         SendResult::Deduplicated,
     ];
-    assert_eq!(copies, one.map(|sent| bench.says(sent)));
-    assert_eq!(bench.held(&[&id]).await.len(), 1);
+    assert_eq!(copies, one.map(|sent| bench.expected_result(sent)));
+    assert_eq!(bench.queued_messages(&[&id]).await.len(), 1);
 }
 
 macro_rules! event_queue {
     ($($name:ident),*) => {$(contract!($name:
-        messages_of_a_group_keep_their_order_and_all_they_carry,
+        messages_of_a_group_keep_their_order_and_contents,
         a_copy_inside_the_window_is_not_kept,
         the_window_counts_from_the_copy_that_was_kept,
         equal_ids_of_two_generations_are_two_messages,
         an_owner_whose_lease_ended_does_not_send,
-        of_concurrent_copies_one_is_kept,
+        only_one_concurrent_copy_is_kept,
     );)*};
 }
 
@@ -151,9 +148,9 @@ event_queue!(memory, embedded);
 
 // SQS has a five-minute deduplication window, which is too long for the regular tests to wait for.
 contract!(sqs:
-    messages_of_a_group_keep_their_order_and_all_they_carry,
+    messages_of_a_group_keep_their_order_and_contents,
     a_copy_inside_the_window_is_not_kept,
     equal_ids_of_two_generations_are_two_messages,
     an_owner_whose_lease_ended_does_not_send,
-    of_concurrent_copies_one_is_kept,
+    only_one_concurrent_copy_is_kept,
 );

@@ -11,22 +11,25 @@ use hookgate_backend::store::{
     Release, ReopenRequest,
 };
 
-use super::{LEASE, StoreBench, accepted, answer_of, asked, event, fresh, lasting, open, request};
+use super::{
+    LEASE, StoreBench, accepted, event, fresh, long_lease_request, open, reopen_request, request,
+    response_body_of,
+};
 
 const HOUR: Duration = Duration::from_secs(3600);
 
-async fn a_new_event_is_claimed_as_asked(bench: impl StoreBench) {
+async fn a_new_event_is_claimed_as_requested(bench: impl StoreBench) {
     let request = request(&fresh("new"));
-    assert_eq!(bench.look(&request.key).await, None);
+    assert_eq!(bench.lookup(&request.key).await, None);
     let before = bench.now();
-    let grant = bench.own(&request).await;
+    let grant = bench.expect_grant(&request).await;
     assert_eq!((grant.generation, grant.taken_over), (0, false));
     assert_eq!(
         (&grant.group, &grant.queue),
         (&request.group, &request.queue)
     );
     assert!(grant.first_at >= before);
-    let claim = bench.look(&request.key).await.unwrap();
+    let claim = bench.lookup(&request.key).await.unwrap();
     assert_eq!(
         (claim.state, claim.token),
         (ClaimState::Processing, request.token)
@@ -44,83 +47,93 @@ async fn another_owner_is_in_flight_until_its_lease_has_lapsed(bench: impl Store
     let mut second = request(&first.key);
     second.group = "another group".into();
     second.queue = "another queue".into();
-    let granted = bench.own(&first).await;
+    let granted = bench.expect_grant(&first).await;
     bench.pass(LEASE / 4).await;
-    let taken = match bench.claim(&second).await {
+    let takeover = match bench.claim(&second).await {
         ClaimResult::InFlight { lease_left, owner } => {
             assert!(lease_left <= LEASE * 3 / 4, "{lease_left:?}");
             assert_eq!(owner, first.token);
             bench.pass(LEASE * 3 / 4).await;
-            bench.own(&second).await
+            bench.expect_grant(&second).await
         }
         // On a busy machine, the lease may already have expired.
         ClaimResult::Owner(grant) if bench.now() >= granted.first_at + 200 => grant,
         other => panic!("{other:?}"),
     };
-    assert!(taken.taken_over);
+    assert!(takeover.taken_over);
     assert_eq!(
-        (&taken.group, &taken.queue, taken.first_at, taken.generation),
+        (
+            &takeover.group,
+            &takeover.queue,
+            takeover.first_at,
+            takeover.generation
+        ),
         (&granted.group, &granted.queue, granted.first_at, 0),
         "the recorded facts survive a takeover"
     );
-    let claim = bench.look(&first.key).await.unwrap();
+    let claim = bench.lookup(&first.key).await.unwrap();
     assert_eq!((claim.token, claim.group), (second.token, first.group));
 }
 
 async fn recorded_facts_survive_any_number_of_takeovers(bench: impl StoreBench) {
     let first = request(&fresh("again"));
-    let granted = bench.own(&first).await;
+    let granted = bench.expect_grant(&first).await;
     for _ in 0..5 {
         bench.pass(LEASE).await;
-        let taken = bench.own(&request(&first.key)).await;
-        assert_eq!((taken.first_at, taken.taken_over), (granted.first_at, true));
+        let takeover = bench.expect_grant(&request(&first.key)).await;
+        assert_eq!(
+            (takeover.first_at, takeover.taken_over),
+            (granted.first_at, true)
+        );
     }
 }
 
 async fn a_lease_that_ends_impossibly_late_counts_as_lapsed(bench: impl StoreBench) {
     let mut broken = request(&fresh("late"));
     (broken.lease, broken.ttl) = (HOUR, 2 * HOUR);
-    bench.own(&broken).await;
-    assert!(bench.own(&request(&broken.key)).await.taken_over);
+    bench.expect_grant(&broken).await;
+    assert!(bench.expect_grant(&request(&broken.key)).await.taken_over);
 }
 
-async fn a_claim_that_is_sent_again_meets_its_own_write(bench: impl StoreBench) {
-    let mine = lasting(&fresh("own"));
-    let first = bench.own(&mine).await;
-    let again = bench.own(&mine).await;
+async fn a_retried_claim_recognizes_its_own_write(bench: impl StoreBench) {
+    let own_request = long_lease_request(&fresh("own"));
+    let first = bench.expect_grant(&own_request).await;
+    let again = bench.expect_grant(&own_request).await;
     assert_eq!(
         (again.first_at, again.group, again.generation),
         (first.first_at, first.group, 0)
     );
-    let other = bench.claim(&request(&mine.key)).await;
-    assert!(matches!(other, ClaimResult::InFlight { owner, .. } if owner == mine.token));
+    let other = bench.claim(&request(&own_request.key)).await;
+    assert!(matches!(other, ClaimResult::InFlight { owner, .. } if owner == own_request.token));
 }
 
 async fn a_forced_takeover_needs_the_token_that_was_seen(bench: impl StoreBench) {
-    let first = lasting(&fresh("forced"));
-    bench.own(&first).await;
-    let mut taker = lasting(&first.key);
-    taker.take_over = Some(ClaimToken::new());
-    let refused = bench.claim(&taker).await;
-    assert!(matches!(refused, ClaimResult::InFlight { owner, .. } if owner == first.token));
-    taker.take_over = Some(first.token);
-    assert!(bench.own(&taker).await.taken_over);
+    let first = long_lease_request(&fresh("forced"));
+    bench.expect_grant(&first).await;
+    let mut takeover_request = long_lease_request(&first.key);
+    takeover_request.take_over = Some(ClaimToken::new());
+    let result = bench.claim(&takeover_request).await;
+    assert!(matches!(result, ClaimResult::InFlight { owner, .. } if owner == first.token));
+    takeover_request.take_over = Some(first.token);
+    assert!(bench.expect_grant(&takeover_request).await.taken_over);
     let mut late = request(&first.key);
     late.take_over = Some(first.token);
-    let refused = bench.claim(&late).await;
-    assert!(matches!(refused, ClaimResult::InFlight { owner, .. } if owner == taker.token));
+    let result = bench.claim(&late).await;
+    assert!(
+        matches!(result, ClaimResult::InFlight { owner, .. } if owner == takeover_request.token)
+    );
 }
 
 async fn a_forced_takeover_of_an_accepted_event_is_a_duplicate(bench: impl StoreBench) {
     let first = request(&fresh("forced-late"));
-    bench.own(&first).await;
+    bench.expect_grant(&first).await;
     bench
         .settle(&first.key, &accepted(bench.now(), first.token, 0, "first"))
         .await;
-    let mut taker = request(&first.key);
-    taker.take_over = Some(first.token);
+    let mut takeover_request = request(&first.key);
+    takeover_request.take_over = Some(first.token);
     assert!(matches!(
-        bench.claim(&taker).await,
+        bench.claim(&takeover_request).await,
         ClaimResult::Duplicate(_)
     ));
 }
@@ -128,7 +141,7 @@ async fn a_forced_takeover_of_an_accepted_event_is_a_duplicate(bench: impl Store
 async fn an_expired_record_counts_as_absent(bench: impl StoreBench) {
     let mut short = request(&fresh("expired"));
     short.ttl = Duration::from_secs(1);
-    bench.own(&short).await;
+    bench.expect_grant(&short).await;
     bench
         .settle(&short.key, &short_lived(&bench, &short.token))
         .await;
@@ -137,8 +150,8 @@ async fn an_expired_record_counts_as_absent(bench: impl StoreBench) {
         ClaimResult::Duplicate(_)
     ));
     bench.pass(Duration::from_secs(2)).await;
-    assert_eq!(bench.look(&short.key).await, None);
-    let grant = bench.own(&request(&short.key)).await;
+    assert_eq!(bench.lookup(&short.key).await, None);
+    let grant = bench.expect_grant(&request(&short.key)).await;
     assert!(!grant.taken_over && grant.first_at >= bench.now() - 1000);
 }
 
@@ -150,23 +163,23 @@ fn short_lived(bench: &impl StoreBench, token: &ClaimToken) -> Claim {
     }
 }
 
-async fn a_takeover_does_not_shorten_the_records_life(bench: impl StoreBench) {
+async fn a_takeover_does_not_shorten_the_records_ttl(bench: impl StoreBench) {
     let first = request(&fresh("life"));
-    bench.own(&first).await;
-    let before = bench.look(&first.key).await.unwrap();
+    bench.expect_grant(&first).await;
+    let before = bench.lookup(&first.key).await.unwrap();
     bench.pass(LEASE).await;
-    let mut taker = request(&first.key);
-    taker.ttl = Duration::from_secs(1);
-    bench.own(&taker).await;
+    let mut takeover_request = request(&first.key);
+    takeover_request.ttl = Duration::from_secs(1);
+    bench.expect_grant(&takeover_request).await;
     assert_eq!(
-        bench.look(&first.key).await.unwrap().expires_at,
+        bench.lookup(&first.key).await.unwrap().expires_at,
         before.expires_at
     );
 }
 
-async fn of_concurrent_claims_one_owns(bench: impl StoreBench) {
+async fn only_one_concurrent_claim_is_granted(bench: impl StoreBench) {
     let key = fresh("race");
-    let requests: Vec<_> = (0..32).map(|_| lasting(&key)).collect();
+    let requests: Vec<_> = (0..32).map(|_| long_lease_request(&key)).collect();
     let claims = requests.iter().map(|request| bench.store().claim(request));
     let mut owners = 0;
     for claimed in join_all(claims).await {
@@ -204,15 +217,15 @@ async fn join_all<F: Future>(futures: impl Iterator<Item = F>) -> Vec<F::Output>
 }
 
 async fn a_settled_event_is_a_duplicate_with_its_whole_record(bench: impl StoreBench) {
-    let mine = request(&fresh("settled"));
-    bench.own(&mine).await;
-    let claim = accepted(bench.now(), mine.token, 0, "first");
-    bench.settle(&mine.key, &claim).await;
-    bench.settle(&mine.key, &claim).await;
-    assert_eq!(bench.look(&mine.key).await, Some(claim.clone()));
+    let own_request = request(&fresh("settled"));
+    bench.expect_grant(&own_request).await;
+    let claim = accepted(bench.now(), own_request.token, 0, "first");
+    bench.settle(&own_request.key, &claim).await;
+    bench.settle(&own_request.key, &claim).await;
+    assert_eq!(bench.lookup(&own_request.key).await, Some(claim.clone()));
     bench.pass(LEASE * 3).await;
     assert_eq!(
-        bench.claim(&request(&mine.key)).await,
+        bench.claim(&request(&own_request.key)).await,
         ClaimResult::Duplicate(Box::new(claim))
     );
 }
@@ -222,7 +235,10 @@ async fn a_settlement_over_an_absent_record_is_accepted(bench: impl StoreBench) 
     bench
         .settle(&key, &accepted(bench.now(), ClaimToken::new(), 0, "mine"))
         .await;
-    assert_eq!(answer_of(&bench.look(&key).await.unwrap()), b"mine");
+    assert_eq!(
+        response_body_of(&bench.lookup(&key).await.unwrap()),
+        b"mine"
+    );
 }
 
 async fn a_settlement_over_an_expired_record_is_accepted(bench: impl StoreBench) {
@@ -234,25 +250,34 @@ async fn a_settlement_over_an_expired_record_is_accepted(bench: impl StoreBench)
     bench
         .settle(&key, &accepted(bench.now(), ClaimToken::new(), 0, "mine"))
         .await;
-    assert_eq!(answer_of(&bench.look(&key).await.unwrap()), b"mine");
+    assert_eq!(
+        response_body_of(&bench.lookup(&key).await.unwrap()),
+        b"mine"
+    );
 }
 
 async fn a_settlement_over_a_lapsed_or_another_owners_claim_is_accepted(bench: impl StoreBench) {
     for wait in [Duration::ZERO, LEASE] {
         let other = request(&fresh("fact"));
-        bench.own(&other).await;
+        bench.expect_grant(&other).await;
         bench.pass(wait).await;
-        let mine = ClaimToken::new();
+        let own_token = ClaimToken::new();
         bench
-            .settle(&other.key, &accepted(bench.now(), mine, 0, "mine"))
+            .settle(&other.key, &accepted(bench.now(), own_token, 0, "mine"))
             .await;
-        let found = bench.look(&other.key).await.unwrap();
-        assert_eq!((found.state, found.token), (ClaimState::Accepted, mine));
+        let found = bench.lookup(&other.key).await.unwrap();
+        assert_eq!(
+            (found.state, found.token),
+            (ClaimState::Accepted, own_token)
+        );
         // The other owner has also sent its message. Its settle call must leave the record unchanged.
         bench
             .settle(&other.key, &accepted(bench.now(), other.token, 0, "other"))
             .await;
-        assert_eq!(answer_of(&bench.look(&other.key).await.unwrap()), b"mine");
+        assert_eq!(
+            response_body_of(&bench.lookup(&other.key).await.unwrap()),
+            b"mine"
+        );
     }
 }
 
@@ -264,7 +289,7 @@ async fn a_settlement_over_an_accepted_record_succeeds_and_changes_nothing(bench
     bench
         .settle(&key, &accepted(bench.now(), ClaimToken::new(), 0, "second"))
         .await;
-    assert_eq!(bench.look(&key).await, Some(first));
+    assert_eq!(bench.lookup(&key).await, Some(first));
 }
 
 async fn a_settlement_never_touches_a_record_of_a_higher_generation(bench: impl StoreBench) {
@@ -278,113 +303,129 @@ async fn a_settlement_never_touches_a_record_of_a_higher_generation(bench: impl 
         bench
             .settle(&key, &accepted(bench.now(), ClaimToken::new(), 0, "mine"))
             .await;
-        assert_eq!(bench.look(&key).await, Some(higher));
+        assert_eq!(bench.lookup(&key).await, Some(higher));
     }
 }
 
-async fn an_open_generation_is_taken_over_and_settled_as_itself(bench: impl StoreBench) {
+async fn an_open_generation_keeps_its_number_through_takeover_and_settlement(
+    bench: impl StoreBench,
+) {
     let key = fresh("open");
     bench
         .plant(&key, open(bench.now(), ClaimToken::new(), 1))
         .await;
-    let mine = request(&key);
-    let grant = bench.own(&mine).await;
+    let own_request = request(&key);
+    let grant = bench.expect_grant(&own_request).await;
     assert_eq!((grant.generation, grant.taken_over), (1, true));
     assert_eq!(grant.group, "g");
-    let claim = accepted(bench.now(), mine.token, 1, "again");
+    let claim = accepted(bench.now(), own_request.token, 1, "again");
     bench.settle(&key, &claim).await;
-    assert_eq!(bench.look(&key).await, Some(claim));
+    assert_eq!(bench.lookup(&key).await, Some(claim));
 }
 
-async fn a_deleted_claim_is_as_if_it_had_never_been(bench: impl StoreBench) {
-    let mine = request(&fresh("delete"));
-    bench.own(&mine).await;
+async fn a_deleted_claim_leaves_no_trace(bench: impl StoreBench) {
+    let own_request = request(&fresh("delete"));
+    bench.expect_grant(&own_request).await;
     bench
         .store()
-        .release(&mine.key, mine.token, Release::Delete)
+        .release(&own_request.key, own_request.token, Release::Delete)
         .await
         .unwrap();
-    assert_eq!(bench.look(&mine.key).await, None);
-    assert!(!bench.own(&request(&mine.key)).await.taken_over);
+    assert_eq!(bench.lookup(&own_request.key).await, None);
+    assert!(
+        !bench
+            .expect_grant(&request(&own_request.key))
+            .await
+            .taken_over
+    );
 }
 
 async fn an_ended_lease_keeps_the_record(bench: impl StoreBench) {
-    let mine = request(&fresh("end"));
-    let granted = bench.own(&mine).await;
+    let own_request = request(&fresh("end"));
+    let granted = bench.expect_grant(&own_request).await;
     bench
         .store()
-        .release(&mine.key, mine.token, Release::EndLease)
+        .release(&own_request.key, own_request.token, Release::EndLease)
         .await
         .unwrap();
-    let claim = bench.look(&mine.key).await.unwrap();
+    let claim = bench.lookup(&own_request.key).await.unwrap();
     assert_eq!(claim.lease_left(bench.now()), None);
-    let taken = bench.own(&request(&mine.key)).await;
-    assert_eq!((taken.taken_over, taken.first_at), (true, granted.first_at));
+    let takeover = bench.expect_grant(&request(&own_request.key)).await;
+    assert_eq!(
+        (takeover.taken_over, takeover.first_at),
+        (true, granted.first_at)
+    );
 }
 
-async fn a_release_by_another_token_is_nothing(bench: impl StoreBench) {
-    for how in [Release::Delete, Release::EndLease] {
-        let mine = lasting(&fresh("fence"));
+async fn a_release_with_another_token_has_no_effect(bench: impl StoreBench) {
+    for mode in [Release::Delete, Release::EndLease] {
+        let own_request = long_lease_request(&fresh("fence"));
         bench
             .store()
-            .release(&mine.key, ClaimToken::new(), how)
+            .release(&own_request.key, ClaimToken::new(), mode)
             .await
             .unwrap();
-        bench.own(&mine).await;
-        let before = bench.look(&mine.key).await;
+        bench.expect_grant(&own_request).await;
+        let before = bench.lookup(&own_request.key).await;
         bench
             .store()
-            .release(&mine.key, ClaimToken::new(), how)
+            .release(&own_request.key, ClaimToken::new(), mode)
             .await
             .unwrap();
-        assert_eq!(bench.look(&mine.key).await, before);
-        let other = bench.claim(&request(&mine.key)).await;
+        assert_eq!(bench.lookup(&own_request.key).await, before);
+        let other = bench.claim(&request(&own_request.key)).await;
         assert!(matches!(other, ClaimResult::InFlight { .. }), "{other:?}");
     }
 }
 
 async fn an_owner_that_was_taken_over_cannot_release(bench: impl StoreBench) {
-    for how in [Release::Delete, Release::EndLease] {
+    for mode in [Release::Delete, Release::EndLease] {
         let stale = request(&fresh("stale"));
-        bench.own(&stale).await;
+        bench.expect_grant(&stale).await;
         bench.pass(LEASE).await;
-        let owner = lasting(&stale.key);
-        bench.own(&owner).await;
+        let owner = long_lease_request(&stale.key);
+        bench.expect_grant(&owner).await;
         bench
             .store()
-            .release(&stale.key, stale.token, how)
+            .release(&stale.key, stale.token, mode)
             .await
             .unwrap();
-        let claim = bench.look(&stale.key).await.unwrap();
+        let claim = bench.lookup(&stale.key).await.unwrap();
         assert_eq!(claim.token, owner.token);
         assert!(claim.lease_left(bench.now()).is_some());
     }
 }
 
 async fn an_accepted_event_cannot_be_released(bench: impl StoreBench) {
-    for how in [Release::Delete, Release::EndLease] {
-        let mine = request(&fresh("kept"));
-        bench.own(&mine).await;
-        let claim = accepted(bench.now(), mine.token, 0, "first");
-        bench.settle(&mine.key, &claim).await;
+    for mode in [Release::Delete, Release::EndLease] {
+        let own_request = request(&fresh("kept"));
+        bench.expect_grant(&own_request).await;
+        let claim = accepted(bench.now(), own_request.token, 0, "first");
+        bench.settle(&own_request.key, &claim).await;
         bench
             .store()
-            .release(&mine.key, mine.token, how)
+            .release(&own_request.key, own_request.token, mode)
             .await
             .unwrap();
-        assert_eq!(bench.look(&mine.key).await, Some(claim));
+        assert_eq!(bench.lookup(&own_request.key).await, Some(claim));
     }
 }
 
 async fn a_forgotten_event_waits_for_an_owner_of_the_next_generation(bench: impl StoreBench) {
     let first = request(&fresh("forgotten"));
-    let granted = bench.own(&first).await;
+    let granted = bench.expect_grant(&first).await;
     let mut claim = accepted(bench.now(), first.token, 0, "first");
     claim.group.clone_from(&granted.group);
     bench.settle(&first.key, &claim).await;
     bench.pass(LEASE).await;
-    assert!(bench.store().forget(&first.key, &asked(0)).await.unwrap());
-    let open = bench.look(&first.key).await.unwrap();
+    assert!(
+        bench
+            .store()
+            .forget(&first.key, &reopen_request(0))
+            .await
+            .unwrap()
+    );
+    let open = bench.lookup(&first.key).await.unwrap();
     assert_eq!((open.state, open.generation), (ClaimState::Processing, 1));
     assert_eq!((&open.response, open.accepted_at), (&None, None));
     assert_eq!(
@@ -400,7 +441,7 @@ async fn a_forgotten_event_waits_for_an_owner_of_the_next_generation(bench: impl
     // A late settle call from the previous owner must not apply to the new generation.
     bench.settle(&first.key, &claim).await;
     let next = request(&first.key);
-    let grant = bench.own(&next).await;
+    let grant = bench.expect_grant(&next).await;
     assert_eq!((grant.generation, grant.taken_over), (1, true));
     assert_eq!((grant.group, grant.first_at), (claim.group, open.first_at));
     bench
@@ -411,46 +452,80 @@ async fn a_forgotten_event_waits_for_an_owner_of_the_next_generation(bench: impl
 }
 
 async fn only_the_accepted_generation_that_was_seen_is_forgotten(bench: impl StoreBench) {
-    let mine = request(&fresh("unforgotten"));
-    assert!(!bench.store().forget(&mine.key, &asked(0)).await.unwrap());
-    assert_eq!(bench.look(&mine.key).await, None);
-    bench.own(&mine).await;
-    let at_work = bench.look(&mine.key).await;
-    assert!(!bench.store().forget(&mine.key, &asked(0)).await.unwrap());
-    assert_eq!(bench.look(&mine.key).await, at_work);
-    let claim = accepted(bench.now(), mine.token, 0, "first");
-    bench.settle(&mine.key, &claim).await;
-    assert!(!bench.store().forget(&mine.key, &asked(1)).await.unwrap());
-    assert_eq!(bench.look(&mine.key).await, Some(claim));
-    assert!(bench.store().forget(&mine.key, &asked(0)).await.unwrap());
+    let own_request = request(&fresh("unforgotten"));
     assert!(
-        !bench.store().forget(&mine.key, &asked(0)).await.unwrap(),
+        !bench
+            .store()
+            .forget(&own_request.key, &reopen_request(0))
+            .await
+            .unwrap()
+    );
+    assert_eq!(bench.lookup(&own_request.key).await, None);
+    bench.expect_grant(&own_request).await;
+    let in_flight = bench.lookup(&own_request.key).await;
+    assert!(
+        !bench
+            .store()
+            .forget(&own_request.key, &reopen_request(0))
+            .await
+            .unwrap()
+    );
+    assert_eq!(bench.lookup(&own_request.key).await, in_flight);
+    let claim = accepted(bench.now(), own_request.token, 0, "first");
+    bench.settle(&own_request.key, &claim).await;
+    assert!(
+        !bench
+            .store()
+            .forget(&own_request.key, &reopen_request(1))
+            .await
+            .unwrap()
+    );
+    assert_eq!(bench.lookup(&own_request.key).await, Some(claim));
+    assert!(
+        bench
+            .store()
+            .forget(&own_request.key, &reopen_request(0))
+            .await
+            .unwrap()
+    );
+    assert!(
+        !bench
+            .store()
+            .forget(&own_request.key, &reopen_request(0))
+            .await
+            .unwrap(),
         "once"
     );
 }
 
 async fn an_expired_record_cannot_be_forgotten(bench: impl StoreBench) {
-    let mine = request(&fresh("forget-expired"));
-    bench.own(&mine).await;
+    let own_request = request(&fresh("forget-expired"));
+    bench.expect_grant(&own_request).await;
     bench
-        .settle(&mine.key, &short_lived(&bench, &mine.token))
+        .settle(&own_request.key, &short_lived(&bench, &own_request.token))
         .await;
     bench.pass(Duration::from_secs(3)).await;
-    assert!(!bench.store().forget(&mine.key, &asked(0)).await.unwrap());
-    assert_eq!(bench.look(&mine.key).await, None);
+    assert!(
+        !bench
+            .store()
+            .forget(&own_request.key, &reopen_request(0))
+            .await
+            .unwrap()
+    );
+    assert_eq!(bench.lookup(&own_request.key).await, None);
 }
 
-async fn a_record_of_another_content_is_told_and_left_alone(bench: impl StoreBench) {
+async fn a_record_with_different_content_is_reported_and_unchanged(bench: impl StoreBench) {
     let first = request(&fresh("content"));
     let other = ClaimRequest {
         content: ContentDigests {
             digest: "11".repeat(32),
-            of_version_1: None,
+            version_1: None,
         },
         ..request(&first.key)
     };
-    bench.own(&first).await;
-    let at_work = bench.look(&first.key).await;
+    bench.expect_grant(&first).await;
+    let in_flight = bench.lookup(&first.key).await;
     assert_eq!(
         bench.claim(&other).await,
         ClaimResult::OtherEvent,
@@ -462,7 +537,7 @@ async fn a_record_of_another_content_is_told_and_left_alone(bench: impl StoreBen
         ClaimResult::OtherEvent,
         "and once it lapsed"
     );
-    assert_eq!(bench.look(&first.key).await, at_work);
+    assert_eq!(bench.lookup(&first.key).await, in_flight);
     let claim = accepted(bench.now(), first.token, 0, "first");
     bench.settle(&first.key, &claim).await;
     assert_eq!(
@@ -488,7 +563,7 @@ async fn a_record_of_version_one_is_compared_by_the_raw_body(bench: impl StoreBe
     let with = |of_version_1: Option<&str>| {
         let content = ContentDigests {
             digest: "11".repeat(32),
-            of_version_1: of_version_1.map(|byte| byte.repeat(32)),
+            version_1: of_version_1.map(|byte| byte.repeat(32)),
         };
         ClaimRequest {
             content,
@@ -503,26 +578,26 @@ async fn a_record_of_version_one_is_compared_by_the_raw_body(bench: impl StoreBe
     }
 }
 
-async fn the_next_generation_goes_to_the_queue_that_is_asked_for(bench: impl StoreBench) {
+async fn the_next_generation_goes_to_the_requested_queue(bench: impl StoreBench) {
     let first = request(&fresh("moved"));
-    bench.own(&first).await;
+    bench.expect_grant(&first).await;
     bench
         .settle(&first.key, &accepted(bench.now(), first.token, 0, "first"))
         .await;
     let again = ReopenRequest {
         queue: Some("now".into()),
-        ..asked(0)
+        ..reopen_request(0)
     };
     assert!(bench.store().forget(&first.key, &again).await.unwrap());
-    assert_eq!(bench.own(&request(&first.key)).await.queue, "now");
+    assert_eq!(bench.expect_grant(&request(&first.key)).await.queue, "now");
 }
 
-async fn a_look_claims_nothing(bench: impl StoreBench) {
+async fn a_lookup_claims_nothing(bench: impl StoreBench) {
     let key = fresh("look");
-    assert_eq!(bench.look(&key).await, None);
-    assert!(!bench.own(&request(&key)).await.taken_over);
-    let before = bench.look(&key).await;
-    assert_eq!(bench.look(&key).await, before);
+    assert_eq!(bench.lookup(&key).await, None);
+    assert!(!bench.expect_grant(&request(&key)).await.taken_over);
+    let before = bench.lookup(&key).await;
+    assert_eq!(bench.lookup(&key).await, before);
 }
 
 async fn a_search_finds_the_unexpired_claims_of_an_id_and_no_others(bench: impl StoreBench) {
@@ -558,35 +633,35 @@ async fn a_search_finds_the_unexpired_claims_of_an_id_and_no_others(bench: impl 
 
 macro_rules! claim_store {
     ($($name:ident),*) => {$(contract!($name:
-        a_new_event_is_claimed_as_asked,
+        a_new_event_is_claimed_as_requested,
         another_owner_is_in_flight_until_its_lease_has_lapsed,
         recorded_facts_survive_any_number_of_takeovers,
         a_lease_that_ends_impossibly_late_counts_as_lapsed,
-        a_claim_that_is_sent_again_meets_its_own_write,
+        a_retried_claim_recognizes_its_own_write,
         a_forced_takeover_needs_the_token_that_was_seen,
         a_forced_takeover_of_an_accepted_event_is_a_duplicate,
         an_expired_record_counts_as_absent,
-        a_takeover_does_not_shorten_the_records_life,
-        of_concurrent_claims_one_owns,
+        a_takeover_does_not_shorten_the_records_ttl,
+        only_one_concurrent_claim_is_granted,
         a_settled_event_is_a_duplicate_with_its_whole_record,
         a_settlement_over_an_absent_record_is_accepted,
         a_settlement_over_an_expired_record_is_accepted,
         a_settlement_over_a_lapsed_or_another_owners_claim_is_accepted,
         a_settlement_over_an_accepted_record_succeeds_and_changes_nothing,
         a_settlement_never_touches_a_record_of_a_higher_generation,
-        an_open_generation_is_taken_over_and_settled_as_itself,
-        a_deleted_claim_is_as_if_it_had_never_been,
+        an_open_generation_keeps_its_number_through_takeover_and_settlement,
+        a_deleted_claim_leaves_no_trace,
         an_ended_lease_keeps_the_record,
-        a_release_by_another_token_is_nothing,
+        a_release_with_another_token_has_no_effect,
         an_owner_that_was_taken_over_cannot_release,
         an_accepted_event_cannot_be_released,
         a_forgotten_event_waits_for_an_owner_of_the_next_generation,
         only_the_accepted_generation_that_was_seen_is_forgotten,
         an_expired_record_cannot_be_forgotten,
-        a_record_of_another_content_is_told_and_left_alone,
+        a_record_with_different_content_is_reported_and_unchanged,
         a_record_of_version_one_is_compared_by_the_raw_body,
-        the_next_generation_goes_to_the_queue_that_is_asked_for,
-        a_look_claims_nothing,
+        the_next_generation_goes_to_the_requested_queue,
+        a_lookup_claims_nothing,
         a_search_finds_the_unexpired_claims_of_an_id_and_no_others,
     );)*};
 }

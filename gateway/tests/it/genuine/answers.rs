@@ -6,12 +6,12 @@ use hookgate_plugin_host::Plugin as _;
 
 use crate::presets::{SHIPPED, shipped};
 
-fn answer(name: &str, outcome: Outcome) -> HttpResponse {
-    outcome.answer(Some(shipped(name).manifest()))
+fn response_for(name: &str, outcome: Outcome) -> HttpResponse {
+    outcome.into_response(Some(shipped(name).manifest()))
 }
 
 #[test]
-fn every_provider_is_told_to_come_again_by_a_status_that_it_retries() {
+fn every_provider_gets_a_retry_status_that_it_retries() {
     for name in SHIPPED.names() {
         for outcome in [
             Outcome::InFlight,
@@ -24,36 +24,36 @@ fn every_provider_is_told_to_come_again_by_a_status_that_it_retries() {
             Outcome::PluginSlow,
             Outcome::PluginFault,
         ] {
-            let status = answer(name, outcome).status;
+            let status = response_for(name, outcome).status;
             assert!(
                 shipped(name).manifest().retries_on(status),
                 "{name}: {status}"
             );
         }
     }
-    assert_eq!(answer("front", Outcome::Unavailable).status, 500);
+    assert_eq!(response_for("front", Outcome::Unavailable).status, 500);
 }
 
 #[test]
 fn postmark_gets_no_409_which_would_be_final() {
-    assert_eq!(answer("postmark", Outcome::InFlight).status, 503);
+    assert_eq!(response_for("postmark", Outcome::InFlight).status, 503);
 }
 
 #[test]
-fn vonage_is_asked_for_an_unsigned_callback_again_and_not_for_a_forged_one() {
-    let status = |kind| answer("vonage", Outcome::Rejected(kind)).status;
+fn vonage_gets_a_retry_response_for_an_unsigned_callback_but_not_a_forged_one() {
+    let status = |kind| response_for("vonage", Outcome::Rejected(kind)).status;
     assert_eq!(status(RejectKind::MissingSignature), 503);
     assert_eq!(status(RejectKind::BadSignature), 401);
 }
 
 #[test]
 fn the_401_of_xero_has_no_body() {
-    let refusal = answer("xero", Outcome::Rejected(RejectKind::BadSignature));
-    assert_eq!((refusal.status, refusal.body.len()), (401, 0));
+    let rejection = response_for("xero", Outcome::Rejected(RejectKind::BadSignature));
+    assert_eq!((rejection.status, rejection.body.len()), (401, 0));
 }
 
 #[test]
-fn who_takes_only_200_for_success_gets_that() {
+fn providers_that_require_status_200_get_it() {
     let names = "cashfree figma flutterwave flutterwave-v3 line linear mailgun manus maxio mercado-pago pandadoc podium \
                  postmark quickbooks shopline signable tiktok todoist veriff wise \
                  akeneo-event-platform alchemy asana coinbase-commerce coinflow elevenlabs fourthwall lemonsqueezy \
@@ -101,7 +101,7 @@ fn the_time_of_an_event_is_not_too_old_at_its_last_retry() {
 }
 
 #[test]
-fn who_takes_an_answer_for_final_is_asked_to_come_again_by_another() {
+fn a_provider_that_treats_a_status_as_final_gets_a_different_retry_status() {
     for (name, last) in [
         ("azure-devops", 429),
         ("azure-devops", 500),

@@ -4,19 +4,25 @@
 use hookgate_backend::delivery::{RejectKind, Response, Verdict};
 use http::Method;
 
-use super::{SECRET, answer, base64, delivery, event, hex, refused, verdict, verdict_of, with};
+use super::{
+    SECRET, assert_rejected, base64, delivery, event, expect_response, hex, setup_with, verdict,
+    verdict_of,
+};
 use crate::plugins::accepted;
 
 const PATH: &str = "/in/acme/orders";
 
 fn header<'a>(response: &'a Response, name: &str) -> Option<&'a str> {
-    let found = response.headers.iter().find(|(its, _)| its == name);
+    let found = response
+        .headers
+        .iter()
+        .find(|(header_name, _)| header_name == name);
     found.map(|(_, value)| value.as_str())
 }
 
 /// Sends a signed POST to the `hmac` plugin with these options and returns the verdict.
 fn signed(options: &[(&str, &str)], headers: &[(&str, &str)], body: &str) -> Verdict {
-    let source = with("hmac", &[&[("header", "X-Sig")], options].concat());
+    let source = setup_with("hmac", &[&[("header", "X-Sig")], options].concat());
     let signature = hex(body);
     let headers = [&[("X-Sig", signature.as_str())], headers].concat();
     verdict_of(
@@ -28,7 +34,7 @@ fn signed(options: &[(&str, &str)], headers: &[(&str, &str)], body: &str) -> Ver
 
 /// Sends an unsigned POST to the `hmac` plugin with these options and returns the verdict.
 fn unsigned(options: &[(&str, &str)], headers: &[(&str, &str)], body: &str) -> Verdict {
-    let source = with("hmac", &[&[("header", "X-Sig")], options].concat());
+    let source = setup_with("hmac", &[&[("header", "X-Sig")], options].concat());
     verdict_of(
         "hmac",
         &source,
@@ -43,7 +49,7 @@ fn by_token(
     headers: &[(&str, &str)],
     body: &str,
 ) -> Verdict {
-    let source = with("token", &[&[("token", "header:X-Token")], options].concat());
+    let source = setup_with("token", &[&[("token", "header:X-Token")], options].concat());
     verdict_of(
         "token",
         &source,
@@ -65,10 +71,10 @@ fn a_request_that_may_be_an_event_or_a_handshake_succeeds_as_both() {
             assert_eq!(event.response.unwrap().body, "c1");
         }
         let anonymous = by_token(&options, Method::POST, &headers[..1], body);
-        assert_eq!(answer(anonymous).body, "c1");
+        assert_eq!(expect_response(anonymous).body, "c1");
     }
     assert_eq!(
-        answer(by_token(&options, Method::GET, &headers, "")).body,
+        expect_response(by_token(&options, Method::GET, &headers, "")).body,
         "c1"
     );
     let with_id = |headers| by_token(&options, Method::POST, headers, r#"{"id":"e1"}"#);
@@ -99,7 +105,7 @@ fn an_authenticated_ping_is_queued_unless_the_source_expects_it() {
     let event = accepted(by_token(&options[..2], Method::POST, &token, ping));
     assert_eq!(event.response.unwrap().body, "pong");
     assert_eq!(
-        answer(by_token(&options, Method::POST, &token, ping)).body,
+        expect_response(by_token(&options, Method::POST, &token, ping)).body,
         "pong"
     );
 }
@@ -110,7 +116,7 @@ fn a_request_with_a_body_or_an_id_is_not_a_probe() {
     let headers = [("X-Token", SECRET), ("X-Id", "e1")];
     accepted(by_token(&options, Method::GET, &headers, ""));
     accepted(by_token(&options, Method::GET, &headers[..1], "{}"));
-    answer(by_token(&options, Method::GET, &headers[..1], ""));
+    expect_response(by_token(&options, Method::GET, &headers[..1], ""));
 }
 
 #[test]
@@ -123,13 +129,13 @@ fn a_token_in_the_header_of_the_challenge_is_not_echoed() {
     );
     let both = [("Validation-Token", "c1"), ("Verification-Token", SECRET)];
     let event_of_both = accepted(verdict("ringcentral", &both, ""));
-    let answered = event_of_both.response.unwrap();
-    assert_eq!(header(&answered, "Validation-Token"), Some("c1"));
+    let response = event_of_both.response.unwrap();
+    assert_eq!(header(&response, "Validation-Token"), Some("c1"));
 }
 
 #[test]
 fn the_signed_handshake_of_front_is_not_queued() {
-    let of = |body: &str| {
+    let verdict_for = |body: &str| {
         let signature = base64(&format!("1760000000000:{body}"));
         let headers = [
             ("X-Front-Request-Timestamp", "1760000000000"),
@@ -138,57 +144,60 @@ fn the_signed_handshake_of_front_is_not_queued() {
         ];
         verdict("front", &headers, body)
     };
-    assert_eq!(answer(of(r#"{"type":"sync"}"#)).body, "c1");
-    accepted(of(r#"{"type":"inbound_received"}"#));
+    assert_eq!(
+        expect_response(verdict_for(r#"{"type":"sync"}"#)).body,
+        "c1"
+    );
+    accepted(verdict_for(r#"{"type":"inbound_received"}"#));
 }
 
 #[test]
 fn unsigned_pings_are_answered_and_unsigned_deliveries_are_not() {
     let form = [("Content-Type", "application/x-www-form-urlencoded")];
     assert_eq!(
-        answer(verdict("woocommerce", &form, "webhook_id=5")).status,
+        expect_response(verdict("woocommerce", &form, "webhook_id=5")).status,
         Some(200)
     );
-    refused("woocommerce", &form, "id=5");
-    refused("woocommerce", &[], r#"{"id":5}"#);
+    assert_rejected("woocommerce", &form, "id=5");
+    assert_rejected("woocommerce", &[], r#"{"id":5}"#);
     let signed = [form[0], ("X-WC-Webhook-Signature", "bm8=")];
-    refused("woocommerce", &signed, "webhook_id=5");
+    assert_rejected("woocommerce", &signed, "webhook_id=5");
 
     let ping = [("X-Event-Key", "diagnostics:ping")];
     assert_eq!(
-        answer(verdict("bitbucket", &ping, r#"{"test":true}"#)).status,
+        expect_response(verdict("bitbucket", &ping, r#"{"test":true}"#)).status,
         Some(200)
     );
-    refused(
+    assert_rejected(
         "bitbucket",
         &[("X-Event-Key", "repo:push")],
         r#"{"test":true}"#,
     );
     let signed = [ping[0], ("X-Hub-Signature", "sha256=00")];
-    refused("bitbucket", &signed, r#"{"test":true}"#);
+    assert_rejected("bitbucket", &signed, r#"{"test":true}"#);
 
     let empty = [("content-length", "2")];
-    let unsigned = answer(verdict("vercel-drains", &empty, "[]"));
+    let unsigned = expect_response(verdict("vercel-drains", &empty, "[]"));
     assert!(
         unsigned
             .headers
             .iter()
             .any(|(name, _)| name == "x-vercel-verify")
     );
-    refused(
+    assert_rejected(
         "vercel-drains",
         &[empty[0], ("x-vercel-signature", "00")],
         "[]",
     );
     // An unsigned log drain request must not get a response that suggests it was queued.
     let logs = r#"[{"id":"1"}]"#;
-    refused("vercel-drains", &[("content-length", "12")], logs);
+    assert_rejected("vercel-drains", &[("content-length", "12")], logs);
 }
 
 #[test]
-fn a_constant_is_answered_to_a_method_or_by_a_header() {
+fn a_method_or_header_can_trigger_a_constant_response() {
     let get = || delivery(Method::GET, PATH, &[], b"");
-    let viva = with(
+    let viva = setup_with(
         "hmac",
         &[
             ("header", "X-Sig"),
@@ -196,14 +205,14 @@ fn a_constant_is_answered_to_a_method_or_by_a_header() {
             ("answer", r#"{"Key":"k1"}"#),
         ],
     );
-    let answered = answer(verdict_of("hmac", &viva, get()));
+    let response = expect_response(verdict_of("hmac", &viva, get()));
     assert_eq!(
-        (answered.status, &answered.body[..]),
+        (response.status, &response.body[..]),
         (Some(200), &br#"{"Key":"k1"}"#[..])
     );
-    let drains = with("vercel-drains", &[("answer", "code-of-vercel")]);
-    let answered = answer(verdict_of("vercel-drains", &drains, get()));
-    let header = answered
+    let drains = setup_with("vercel-drains", &[("answer", "code-of-vercel")]);
+    let response = expect_response(verdict_of("vercel-drains", &drains, get()));
+    let header = response
         .headers
         .iter()
         .find(|(name, _)| name == "x-vercel-verify");
@@ -217,10 +226,10 @@ fn a_constant_is_answered_to_a_method_or_by_a_header() {
 fn the_unsigned_checks_of_statsig_scrapfly_and_worldline_are_answered() {
     let check = r#"{"data":{"event":"url_verification","verification_code":"c1"}}"#;
     assert_eq!(
-        answer(verdict("statsig", &[], check)).body,
+        expect_response(verdict("statsig", &[], check)).body,
         r#"{"verification_code":"c1"}"#
     );
-    refused(
+    assert_rejected(
         "statsig",
         &[],
         check.replace("url_verification", "exposure"),
@@ -228,41 +237,41 @@ fn the_unsigned_checks_of_statsig_scrapfly_and_worldline_are_answered() {
 
     let kind = "X-Scrapfly-Webhook-Resource-Type";
     assert_eq!(
-        answer(verdict("scrapfly", &[(kind, "ping")], "{}")).status,
+        expect_response(verdict("scrapfly", &[(kind, "ping")], "{}")).status,
         Some(200)
     );
-    refused("scrapfly", &[(kind, "scrape")], "{}");
+    assert_rejected("scrapfly", &[(kind, "scrape")], "{}");
 
-    let asked = [("X-GCS-Webhooks-Endpoint-Verification", "c2")];
-    let get = delivery(Method::GET, PATH, &asked, b"");
+    let challenge_header = [("X-GCS-Webhooks-Endpoint-Verification", "c2")];
+    let get = delivery(Method::GET, PATH, &challenge_header, b"");
     assert_eq!(
-        answer(verdict_of("worldline", &with("worldline", &[]), get)).body,
+        expect_response(verdict_of("worldline", &setup_with("worldline", &[]), get)).body,
         "c2"
     );
-    refused("worldline", &asked, r#"{"id":"1"}"#);
+    assert_rejected("worldline", &challenge_header, r#"{"id":"1"}"#);
 }
 
 #[test]
-fn an_event_of_ringcentral_with_a_validation_token_is_no_handshake() {
+fn an_event_of_ringcentral_with_a_validation_token_is_not_a_handshake() {
     let body = r#"{"uuid":"u1"}"#;
-    let asked = ("Validation-Token", "c1");
+    let challenge_header = ("Validation-Token", "c1");
     for headers in [
         &[("Validation-Token", SECRET)][..],
-        &[asked, ("Verification-Token", SECRET)],
+        &[challenge_header, ("Verification-Token", SECRET)],
     ] {
         assert_eq!(
             event("ringcentral", headers, body).id.as_deref(),
             Some("u1")
         );
     }
-    refused("ringcentral", &[asked], body);
-    let answered = answer(verdict("ringcentral", &[asked], ""));
-    assert_eq!(header(&answered, "Validation-Token"), Some("c1"));
-    assert_eq!(header(&answered, "content-type"), Some("application/json"));
+    assert_rejected("ringcentral", &[challenge_header], body);
+    let response = expect_response(verdict("ringcentral", &[challenge_header], ""));
+    assert_eq!(header(&response, "Validation-Token"), Some("c1"));
+    assert_eq!(header(&response, "content-type"), Some("application/json"));
 }
 
 #[test]
-fn a_condition_holds_only_of_what_is_read_for_sure() {
+fn a_condition_matches_only_unambiguous_values() {
     // Each case has a condition, a body that the condition treats as a handshake, and bodies that are events.
     let cases: [(&str, &str, &[&str]); 7] = [
         (
@@ -291,11 +300,14 @@ fn a_condition_holds_only_of_what_is_read_for_sure() {
         ("body=a b", "a b", &["a", "a bc", ""]),
     ];
     for (condition, handshake, events) in cases {
-        let of = |body| unsigned(&[("challenge_if", condition)], &[], body);
-        assert!(matches!(of(handshake), Verdict::Respond(_)), "{condition}");
+        let verdict_for = |body| unsigned(&[("challenge_if", condition)], &[], body);
+        assert!(
+            matches!(verdict_for(handshake), Verdict::Respond(_)),
+            "{condition}"
+        );
         for body in events {
             assert!(
-                matches!(of(body), Verdict::Reject(_)),
+                matches!(verdict_for(body), Verdict::Reject(_)),
                 "{condition}: {body}"
             );
         }
@@ -303,45 +315,54 @@ fn a_condition_holds_only_of_what_is_read_for_sure() {
 }
 
 #[test]
-fn a_body_of_an_unknown_coding_lacks_no_field() {
+fn fields_of_a_body_with_an_unknown_encoding_do_not_count_as_missing() {
     for condition in ["!json:/a", "!form:a", "!form:a=b"] {
-        let of = |headers| unsigned(&[("challenge_if", condition)], headers, "packed");
-        assert!(matches!(of(&[]), Verdict::Respond(_)), "{condition}");
+        let verdict_for = |headers| unsigned(&[("challenge_if", condition)], headers, "packed");
         assert!(
-            matches!(of(&[("Content-Encoding", "zstd")]), Verdict::Reject(_)),
+            matches!(verdict_for(&[]), Verdict::Respond(_)),
+            "{condition}"
+        );
+        assert!(
+            matches!(
+                verdict_for(&[("Content-Encoding", "zstd")]),
+                Verdict::Reject(_)
+            ),
             "{condition}"
         );
     }
 }
 
 #[test]
-fn a_probe_hides_no_challenge_of_its_method() {
-    let source = with("dropbox", &[("probe", "GET")]);
+fn a_probe_does_not_shadow_a_challenge_with_the_same_method() {
+    let source = setup_with("dropbox", &[("probe", "GET")]);
     for (query, body) in [("?challenge=c1", "c1"), ("", "")] {
         let get = delivery(Method::GET, &[PATH, query].concat(), &[], b"");
-        assert_eq!(answer(verdict_of("dropbox", &source, get)).body, body);
+        assert_eq!(
+            expect_response(verdict_of("dropbox", &source, get)).body,
+            body
+        );
     }
 }
 
 #[test]
-fn a_brace_makes_no_json_of_a_placeholder_and_stays_in_a_header() {
+fn a_placeholders_brace_is_not_treated_as_json_and_a_header_keeps_its_braces() {
     let options = [("challenge", "json:/c"), ("answer", "{challenge} ok")];
-    let answered = answer(signed(&options, &[], r#"{"c":"a<b"}"#));
-    assert_eq!(answered.body, "a<b ok");
-    assert_eq!(header(&answered, "content-type"), Some("text/plain"));
+    let response = expect_response(signed(&options, &[], r#"{"c":"a<b"}"#));
+    assert_eq!(response.body, "a<b ok");
+    assert_eq!(header(&response, "content-type"), Some("text/plain"));
     let options = [
         ("probe", "POST"),
         ("answer", "a{b"),
         ("answer_header", "X-A"),
     ];
     assert_eq!(
-        header(&answer(unsigned(&options, &[], "")), "X-A"),
+        header(&expect_response(unsigned(&options, &[], "")), "X-A"),
         Some("a{b")
     );
 }
 
 #[test]
-fn a_challenge_too_long_to_echo_is_its_senders_fault() {
+fn a_challenge_too_long_to_echo_is_a_sender_error() {
     let long = "a".repeat(5000);
     let query = format!("{PATH}?validationToken={long}");
     let escaped = format!(r#"{{"challenge":"{}"}}"#, "<".repeat(1000));
@@ -351,27 +372,30 @@ fn a_challenge_too_long_to_echo_is_its_senders_fault() {
         ("smartsheet", PATH, &[], &*escaped),
     ] {
         let post = delivery(Method::POST, target, headers, body.as_bytes());
-        let Verdict::Reject(refusal) = verdict_of(name, &with(name, &[]), post) else {
+        let Verdict::Reject(rejection) = verdict_of(name, &setup_with(name, &[]), post) else {
             panic!("{name} does not refuse");
         };
-        assert_eq!(refusal.kind, RejectKind::Malformed, "{name}");
-        assert!(refusal.reason.contains("would exceed 4096 bytes"), "{name}");
+        assert_eq!(rejection.kind, RejectKind::Malformed, "{name}");
+        assert!(
+            rejection.reason.contains("would exceed 4096 bytes"),
+            "{name}"
+        );
     }
 }
 
 #[test]
-fn the_answer_to_an_event_has_the_type_of_its_text() {
+fn the_content_type_of_an_event_response_matches_its_text() {
     let longest = "a".repeat(4000);
-    for (given, media_type) in [
+    for (configured, media_type) in [
         ("{}", "application/json"),
         ("\r\n <?xml?><a/>", "text/xml; charset=utf-8"),
         ("[accepted]", "text/plain; charset=utf-8"),
         (&longest, "text/plain; charset=utf-8"),
     ] {
-        let event = accepted(signed(&[("accepted_answer", given)], &[], "{}"));
+        let event = accepted(signed(&[("accepted_answer", configured)], &[], "{}"));
         let response = event.response.unwrap();
         assert_eq!(header(&response, "content-type"), Some(media_type));
-        assert_eq!(response.body, given.trim_start());
+        assert_eq!(response.body, configured.trim_start());
     }
     let event = event(
         "shiphero",

@@ -9,7 +9,7 @@ use super::*;
 use crate::authentic::{under_own_key, with_app_in};
 
 #[test]
-fn the_key_of_mercury_is_its_secret_as_it_stands() {
+fn mercury_uses_its_secret_verbatim_as_the_key() {
     let header = format!("t=1760000000,v1={}", hex("1760000000.{}"));
     event("mercury", &[("Mercury-Signature", &header)], "{}");
 }
@@ -25,7 +25,7 @@ fn the_header_of_zoho_payments_is_read() {
 }
 
 #[test]
-fn shipping_of_aftership_names_its_algorithm_before_the_signature() {
+fn aftership_shipping_prefixes_the_signature_with_its_algorithm() {
     let header = format!("hmac-sha256={}", base64("{}"));
     event("aftership", &[("am-webhook-signature", &header)], "{}");
 }
@@ -79,7 +79,7 @@ fn cursor_and_hugging_face_name_their_deliveries_in_headers() {
 }
 
 #[test]
-fn an_alert_of_atlas_without_a_type_has_that_of_its_header() {
+fn an_atlas_alert_without_a_type_uses_the_type_in_its_header() {
     let signature = BASE64.encode(&mac(
         hmac::HMAC_SHA1_FOR_LEGACY_USE_ONLY,
         SECRET.as_bytes(),
@@ -131,10 +131,10 @@ fn an_unwrapped_push_of_pubsub_is_described_by_its_headers() {
 }
 
 #[test]
-fn the_head_of_circles_first_version_is_answered_by_sns() {
+fn the_sns_plugin_responds_to_the_head_request_of_circle_v1() {
     let head = delivery(Method::HEAD, "/in/acme/orders", &[], b"");
-    let answered = answer(verdict_of("aws-sns", &with("aws-sns", &[]), head));
-    assert_eq!(answered.status, Some(200));
+    let response = expect_response(verdict_of("aws-sns", &setup_with("aws-sns", &[]), head));
+    assert_eq!(response.status, Some(200));
 }
 
 /// Adds an Ed25519 JSON Web Key to a source. Returns the source and the base64 signature of `message`.
@@ -153,7 +153,7 @@ fn under_ed25519(source: Arc<SourceSetup>, message: &str) -> (Arc<SourceSetup>, 
 
 #[test]
 fn a_dynamic_webhook_of_gemini_verifies_under_a_key_of_its_set() {
-    let (source, signature) = under_ed25519(with("gemini", &[]), "msg_1.1760000000.{}");
+    let (source, signature) = under_ed25519(setup_with("gemini", &[]), "msg_1.1760000000.{}");
     let signature = format!("v1a,{signature}");
     let headers = [
         ("Webhook-Id", "msg_1"),
@@ -172,7 +172,7 @@ fn both_versions_of_fireblocks_have_a_type() {
     for body in [r#"{"type":"T"}"#, r#"{"eventType":"T"}"#] {
         // Use Ed25519 for convenience. The provider's real algorithm is covered by its test vectors.
         let (source, signature) =
-            under_ed25519(with("fireblocks", &[("algorithm", "ed25519")]), body);
+            under_ed25519(setup_with("fireblocks", &[("algorithm", "ed25519")]), body);
         let post = delivery(
             Method::POST,
             "/",
@@ -233,7 +233,7 @@ fn a_batch_of_segment_is_accepted_if_all_of_it_is_signed() {
     assert_eq!(whole.id.as_deref(), Some("m1,m2"));
     let single = event("segment", &[("X-Signature", &sha1(first))], first);
     assert_eq!(single.id.as_deref(), Some("m1"));
-    refused("segment", &[("X-Signature", &sha1(first))], &batch);
+    assert_rejected("segment", &[("X-Signature", &sha1(first))], &batch);
 }
 
 #[test]
@@ -246,7 +246,7 @@ fn the_signature_of_mailchimp_covers_the_form() {
     ];
     let found = event("mailchimp-signed", &headers, body).event_type;
     assert_eq!(found.as_deref(), Some("subscribe"));
-    refused("mailchimp-signed", &headers, "type=unsubscribe");
+    assert_rejected("mailchimp-signed", &headers, "type=unsubscribe");
 }
 
 #[test]

@@ -14,22 +14,25 @@ fn by_hmac(
     let target = format!("/in/acme/orders{query}");
     let headers = [("Content-Type", media)];
     let post = delivery(Method::POST, &target, &headers, body.as_bytes());
-    match verdict_of("hmac", &with("hmac", options), post) {
+    match verdict_of("hmac", &setup_with("hmac", options), post) {
         Verdict::Reject(rejection) => Err(rejection.reason),
         other => Ok(accepted(other)),
     }
 }
 
 #[test]
-fn a_signature_in_the_query_counts_with_its_pluses_escaped_or_not() {
+fn a_signature_in_the_query_verifies_with_or_without_escaped_plus_signs() {
     let options = [("header", "query:sig"), ("encoding", "base64")];
     let mut bodies = (0..1000).map(|n| format!("[{n}]"));
     let body = bodies.find(|body| base64(body).starts_with('+')).unwrap();
-    let of = |query: String| by_hmac(&options, &query, "application/json", &body).err();
+    let error_for = |query: String| by_hmac(&options, &query, "application/json", &body).err();
     let good = base64(&body);
     let other = base64("another body");
-    assert_eq!(of(format!("?a=1&sig={good}")), None);
-    assert_eq!(of(format!("?sig={}", good.replace('+', "%2B"))), None);
+    assert_eq!(error_for(format!("?a=1&sig={good}")), None);
+    assert_eq!(
+        error_for(format!("?sig={}", good.replace('+', "%2B"))),
+        None
+    );
     for (query, reason) in [
         (format!("?sig={other}"), "no signature matches"),
         (
@@ -38,7 +41,7 @@ fn a_signature_in_the_query_counts_with_its_pluses_escaped_or_not() {
         ),
         (format!("?signature={good}"), "query parameter sig: absent"),
     ] {
-        assert_eq!(of(query).as_deref(), Some(reason));
+        assert_eq!(error_for(query).as_deref(), Some(reason));
     }
 }
 
@@ -70,7 +73,7 @@ fn a_signature_in_the_body_covers_the_fields_that_are_named() {
         assert_eq!(by_hmac(&options, "", media, &body).err(), None, "{media}");
         let forged = by_hmac(&options, "", media, &body.replace("n1", "n2"));
         assert_eq!(forged.unwrap_err(), "no signature matches", "{media}");
-        let unsent = sample::sign(shipped("hmac"), &with("hmac", &options), &draft());
+        let unsent = sample::sign(shipped("hmac"), &setup_with("hmac", &options), &draft());
         assert!(
             unsent
                 .unwrap_err()
@@ -81,24 +84,24 @@ fn a_signature_in_the_body_covers_the_fields_that_are_named() {
 }
 
 #[test]
-fn a_signature_that_would_cover_itself_is_a_mistake_of_the_source() {
-    for (place, signed) in [
+fn a_signature_that_would_cover_itself_is_a_configuration_error() {
+    for (location, signed) in [
         ("query:s", "{url}{body}"),
         ("form:s", "{body}"),
         ("json:/s", "{body-sha256}"),
     ] {
-        let source = with("hmac", &[("header", place), ("signed", signed)]);
-        let tried = shipped("hmac").try_out(&source);
-        let is_told = matches!(&tried, TrialResult::Misconfigured(what) if what.starts_with("signed covers the signature"));
-        assert!(is_told, "{place}: {tried:?}");
+        let source = setup_with("hmac", &[("header", location), ("signed", signed)]);
+        let trial = shipped("hmac").run_trial(&source);
+        let is_reported = matches!(&trial, TrialResult::Misconfigured(what) if what.starts_with("signed covers the signature"));
+        assert!(is_reported, "{location}: {trial:?}");
     }
 }
 
 #[test]
-fn a_request_is_signed_anew_wherever_its_source_reads_signature_and_time() {
-    let timed = |place| {
+fn a_request_is_signed_again_wherever_its_source_reads_signature_and_time() {
+    let timed = |location| {
         [
-            ("header", place),
+            ("header", location),
             ("timestamp", "query:t"),
             ("signed", "{timestamp}.{body}"),
         ]
@@ -127,7 +130,7 @@ fn a_request_is_signed_anew_wherever_its_source_reads_signature_and_time() {
         };
         let new = sample::sign_again(
             shipped(name),
-            &with(name, options),
+            &setup_with(name, options),
             &old,
             "/".into(),
             NOW_MS,
@@ -137,7 +140,7 @@ fn a_request_is_signed_anew_wherever_its_source_reads_signature_and_time() {
 }
 
 #[test]
-fn either_header_of_mollie_may_fit_also_when_a_proxy_joins_them() {
+fn either_mollie_header_may_match_even_if_a_proxy_joins_them() {
     let name = "X-Mollie-Signature";
     let body = r#"{"id":"event_1"}"#;
     let [good, old] = [body, "other"].map(|signed| format!("sha256={}", hex(signed)));
@@ -145,7 +148,7 @@ fn either_header_of_mollie_may_fit_also_when_a_proxy_joins_them() {
         event("mollie", &[(name, first), (name, second)], body);
         event("mollie", &[(name, &format!("{first}, {second}"))], body);
     }
-    refused("mollie", &[(name, &old), (name, &old)], body);
+    assert_rejected("mollie", &[(name, &old), (name, &old)], body);
 }
 
 #[test]
@@ -156,7 +159,7 @@ fn a_url_that_was_escaped_on_its_way_is_verified_as_it_was_registered() {
     let source = Arc::new(source);
     let signature = base64(&format!("{url}{{}}"));
     let headers = [("x-square-hmacsha256-signature", &*signature)];
-    for (shop, fits) in [("ann%40example.com", true), ("bob%40example.com", false)] {
+    for (shop, is_valid) in [("ann%40example.com", true), ("bob%40example.com", false)] {
         let post = delivery(
             Method::POST,
             &format!("/in/acme/orders?shop={shop}"),
@@ -164,16 +167,16 @@ fn a_url_that_was_escaped_on_its_way_is_verified_as_it_was_registered() {
             b"{}",
         );
         let verdict = verdict_of("square", &source, post);
-        assert_eq!(matches!(verdict, Verdict::Accept(_)), fits, "{shop}");
+        assert_eq!(matches!(verdict, Verdict::Accept(_)), is_valid, "{shop}");
     }
 }
 
 #[test]
-fn a_missing_token_alone_is_found_to_make_handshakes_of_events() {
-    let source = with("flutterwave-v3", &[("challenge_if", "!header:verif-hash")]);
-    let tried = shipped("flutterwave-v3").try_out(&source);
+fn a_missing_token_as_the_only_handshake_condition_is_reported_as_matching_events() {
+    let source = setup_with("flutterwave-v3", &[("challenge_if", "!header:verif-hash")]);
+    let trial = shipped("flutterwave-v3").run_trial(&source);
     assert!(
-        matches!(tried, TrialResult::Handshake("challenge_if")),
-        "{tried:?}"
+        matches!(trial, TrialResult::Handshake("challenge_if")),
+        "{trial:?}"
     );
 }

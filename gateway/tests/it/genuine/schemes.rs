@@ -10,10 +10,10 @@ use hookgate_plugin_host::{Plugin as _, Sandbox, SandboxLimits};
 use http::Method;
 use ring::{digest, hmac};
 
-use super::{SECRET, delivery, event, hex, mac, refused, verdict, verdict_of, with};
+use super::{SECRET, assert_rejected, delivery, event, hex, mac, setup_with, verdict, verdict_of};
 
 #[test]
-fn each_takes_what_its_documentation_describes_and_no_other_body() {
+fn each_scheme_accepts_its_documented_request_and_rejects_another_body() {
     type Sign = fn(&str) -> String;
     let timed: Sign = |body| {
         format!(
@@ -55,12 +55,12 @@ fn each_takes_what_its_documentation_describes_and_no_other_body() {
         let event = event(name, &headers, body);
         assert_eq!(event.id.as_deref(), id, "{name}");
         assert_eq!(event.event_type.as_deref(), id.and(Some("t")), "{name}");
-        refused(name, &headers, format!("{body} "));
+        assert_rejected(name, &headers, format!("{body} "));
     }
 }
 
 #[test]
-fn senders_of_standard_webhooks_have_their_types_at_their_own_places() {
+fn standard_webhooks_providers_have_their_own_event_type_locations() {
     let decoded = BASE64.decode(SECRET.as_bytes()).unwrap();
     for (name, key, body) in [
         (
@@ -90,7 +90,7 @@ fn senders_of_standard_webhooks_have_their_types_at_their_own_places() {
 }
 
 #[test]
-fn a_signature_that_ebay_or_truelayer_never_write_is_refused_with_its_fault() {
+fn a_malformed_ebay_or_truelayer_signature_is_rejected_with_the_reason() {
     let ebay = |json: &str| ("ebay", "X-EBAY-SIGNATURE", BASE64.encode(json.as_bytes()));
     let truelayer = |version: u8, names: &str| {
         let head = format!(r#"{{"alg":"ES512","tl_version":"{version}","tl_headers":"{names}"}}"#);
@@ -118,26 +118,26 @@ fn a_signature_that_ebay_or_truelayer_never_write_is_refused_with_its_fault() {
             "lists more than 32 headers",
         ),
     ] {
-        let said = verdict(name, &[(header, &value), ("A", "1")], "{}");
+        let result = verdict(name, &[(header, &value), ("A", "1")], "{}");
         assert!(
-            matches!(&said, Verdict::Reject(it) if it.reason.ends_with(reason)),
-            "{reason}: {said:?}"
+            matches!(&result, Verdict::Reject(it) if it.reason.ends_with(reason)),
+            "{reason}: {result:?}"
         );
     }
 }
 
 #[test]
-fn a_digest_that_could_have_answered_a_challenge_proves_no_delivery() {
+fn a_digest_obtainable_from_a_challenge_does_not_authenticate_a_delivery() {
     let options = [
         ("header", "X-Sig"),
         ("algorithm", "sha256"),
         ("signed", "{body}{secret}{url}+"),
     ];
-    let mut source = Arc::into_inner(with("hmac", &options)).unwrap();
+    let mut source = Arc::into_inner(setup_with("hmac", &options)).unwrap();
     source.challenge = Some(ChallengeSpec::widest());
     let url = source.public_url.clone().unwrap();
     let source = Arc::new(source);
-    let judge = |body: &str| {
+    let verify = |body: &str| {
         let digest = digest::digest(&digest::SHA256, format!("{body}{SECRET}{url}+").as_bytes());
         let headers = [("X-Sig", &*HEXLOWER.encode(digest.as_ref()))];
         verdict_of(
@@ -146,12 +146,12 @@ fn a_digest_that_could_have_answered_a_challenge_proves_no_delivery() {
             delivery(Method::POST, "/in/acme/orders", &headers, body.as_bytes()),
         )
     };
-    assert!(matches!(judge("{}"), Verdict::Accept(_)));
-    assert!(matches!(judge("abc"), Verdict::Reject(it) if it.kind == RejectKind::BadSignature));
+    assert!(matches!(verify("{}"), Verdict::Accept(_)));
+    assert!(matches!(verify("abc"), Verdict::Reject(it) if it.kind == RejectKind::BadSignature));
 }
 
 #[test]
-fn an_algorithm_of_an_unknown_name_is_the_plugins_fault_and_no_refusal() {
+fn an_unknown_algorithm_is_a_plugin_error_and_not_a_rejection() {
     let mut bytes = std::fs::read(crate::plugins::built().join("ebay.wasm")).unwrap();
     let at = memchr::memmem::find(&bytes, b"sha1-der").unwrap();
     bytes[at + 3] = b'0';
@@ -161,7 +161,7 @@ fn an_algorithm_of_an_unknown_name_is_the_plugins_fault_and_no_refusal() {
     let handled = sandbox
         .load(&bytes)
         .unwrap()
-        .handle(&Arc::new(post), &with("ebay", &[]));
+        .handle(&Arc::new(post), &setup_with("ebay", &[]));
     let fault = handled.unwrap_err().to_string();
     assert!(
         fault.contains(r#"this gateway has no algorithm named "ecdsa-p256-sha0-der""#),
@@ -170,7 +170,7 @@ fn an_algorithm_of_an_unknown_name_is_the_plugins_fault_and_no_refusal() {
 }
 
 #[test]
-fn id_and_time_of_a_webhook_of_webex_stand_for_no_event() {
+fn the_id_and_time_of_a_webex_webhook_are_not_used_for_its_events() {
     let body =
         r#"{"id":"hook","created":"2020-01-01T00:00:00Z","event":"updated","data":{"id":"m"}}"#;
     let mac = mac(hmac::HMAC_SHA1_FOR_LEGACY_USE_ONLY, SECRET.as_bytes(), body);
@@ -185,8 +185,8 @@ fn id_and_time_of_a_webhook_of_webex_stand_for_no_event() {
 
 /// Once a delivery costs a million units of fuel, its source is moved off the threads that all tenants share.
 #[test]
-fn a_signature_of_p521_counts_as_the_long_work_that_it_is() {
-    let signed = &crate::authentic::of_vectors()["truelayer"];
+fn verifying_a_p521_signature_counts_as_expensive_work() {
+    let signed = &crate::authentic::deliveries_from_vectors()["truelayer"];
     let fuel = signed.handle(signed.delivery.clone()).fuel;
     assert!(fuel > 1_000_000, "{fuel}");
 }

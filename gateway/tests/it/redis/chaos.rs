@@ -13,16 +13,16 @@ use hookgate_redis::RedisStore;
 use tokio::task::JoinSet;
 
 use super::bench::shared;
-use super::{hasty, store};
+use super::{short_timeout_settings, store};
 use crate::contract::{LEASE, accepted, fresh, request};
 
 const SEEDS: u64 = 4;
 const KEYS: usize = 3;
 const OWNERS: u64 = 5;
-const TURNS: usize = 6;
+const ITERATIONS: usize = 6;
 
 /// The resolution of leases. Redis measures them in whole milliseconds, rounded down.
-const GRAIN: Duration = Duration::from_millis(1);
+const LEASE_RESOLUTION: Duration = Duration::from_millis(1);
 
 /// The pause before a failed call is retried.
 const PAUSE: Duration = Duration::from_millis(5);
@@ -55,29 +55,29 @@ struct Owner {
     store: RedisStore,
     keys: Arc<Vec<String>>,
     random: fastrand::Rng,
-    held: Vec<Held>,
+    leases: Vec<Held>,
     settled: Vec<usize>,
 }
 
 impl Owner {
     async fn run(mut self) -> Self {
-        for _ in 0..TURNS {
+        for _ in 0..ITERATIONS {
             let key = self.random.usize(..KEYS);
             let claim = request(&self.keys[key]);
-            let Some(sent) = self.own(&claim).await else {
+            let Some(sent) = self.acquire(&claim).await else {
                 continue;
             };
             let from = Instant::now();
-            let until = sent + LEASE.saturating_sub(GRAIN);
+            let until = sent + LEASE.saturating_sub(LEASE_RESOLUTION);
             let worked = LEASE / 4 * self.random.u32(..6);
             tokio::time::sleep(worked).await;
-            let held = Held {
+            let lease = Held {
                 owner: self.number,
                 key,
                 from,
                 until: until.min(Instant::now()),
             };
-            self.held.push(held);
+            self.leases.push(lease);
             self.finish(key, &claim, until).await;
         }
         self
@@ -85,7 +85,7 @@ impl Owner {
 
     /// Claims an event, retrying with the same token as the pipeline does. Returns the time at which the successful
     /// attempt was sent.
-    async fn own(&self, claim: &ClaimRequest) -> Option<Instant> {
+    async fn acquire(&self, claim: &ClaimRequest) -> Option<Instant> {
         for _ in 0..60 {
             let sent = Instant::now();
             match self.store.claim(claim).await {
@@ -114,14 +114,14 @@ impl Owner {
             }
             self.settled.push(key);
         } else {
-            let how = [Release::Delete, Release::EndLease][self.random.usize(..2)];
-            let _ = self.store.release(&claim.key, claim.token, how).await;
+            let mode = [Release::Delete, Release::EndLease][self.random.usize(..2)];
+            let _ = self.store.release(&claim.key, claim.token, mode).await;
         }
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn no_two_owners_hold_an_event_at_once_whatever_is_lost() {
+async fn an_event_never_has_two_owners_despite_network_faults() {
     let mut storms: JoinSet<()> = (0..SEEDS).map(storm).collect();
     while let Some(storm) = storms.join_next().await {
         storm.unwrap();
@@ -136,10 +136,13 @@ async fn storm(seed: u64) {
     // Each owner has its own store client, like a separate gateway instance.
     let owners = (0..OWNERS).map(|number| Owner {
         number,
-        store: store(hasty(format!("redis://{}", proxy.address()))),
+        store: store(short_timeout_settings(format!(
+            "redis://{}",
+            proxy.address()
+        ))),
         keys: Arc::clone(&keys),
         random: fastrand::Rng::with_seed(seed << 8 | number),
-        held: Vec::new(),
+        leases: Vec::new(),
         settled: Vec::new(),
     });
     let owners = owners
@@ -148,26 +151,29 @@ async fn storm(seed: u64) {
         .join_all()
         .await;
     assert!(!proxy.fired().is_empty());
-    let held: Vec<_> = owners.iter().flat_map(|owner| owner.held.clone()).collect();
+    let leases: Vec<_> = owners
+        .iter()
+        .flat_map(|owner| owner.leases.clone())
+        .collect();
     assert!(
-        held.len() as u64 > OWNERS,
+        leases.len() as u64 > OWNERS,
         "seed {seed}: {} were held",
-        held.len()
+        leases.len()
     );
-    assert_apart(&held, seed);
-    let store = store(hasty(shared().url()));
+    assert_no_overlap(&leases, seed);
+    let store = store(short_timeout_settings(shared().url()));
     for key in owners.iter().flat_map(|owner| &owner.settled) {
-        let found = store.look(&keys[*key]).await.unwrap();
+        let found = store.get_claim(&keys[*key]).await.unwrap();
         let state = found.map(|claim| claim.state);
         assert_eq!(state, Some(ClaimState::Accepted), "seed {seed}");
     }
 }
 
-fn assert_apart(held: &[Held], seed: u64) {
-    for (index, one) in held.iter().enumerate() {
-        for other in held[..index].iter().filter(|other| other.key == one.key) {
-            let apart = one.until <= other.from || other.until <= one.from;
-            assert!(apart, "seed {seed}: {one:?} and {other:?}");
+fn assert_no_overlap(leases: &[Held], seed: u64) {
+    for (index, one) in leases.iter().enumerate() {
+        for other in leases[..index].iter().filter(|other| other.key == one.key) {
+            let is_disjoint = one.until <= other.from || other.until <= one.from;
+            assert!(is_disjoint, "seed {seed}: {one:?} and {other:?}");
         }
     }
 }
@@ -177,11 +183,11 @@ fn assert_apart(held: &[Held], seed: u64) {
 #[should_panic(expected = "seed 0")]
 async fn owners_that_overlap_are_found() {
     let now = Instant::now();
-    let held = |from: u64, until: u64| Held {
+    let lease = |from: u64, until: u64| Held {
         owner: from,
         key: 0,
         from: now + Duration::from_millis(from),
         until: now + Duration::from_millis(until),
     };
-    assert_apart(&[held(0, 10), held(9, 20)], 0);
+    assert_no_overlap(&[lease(0, 10), lease(9, 20)], 0);
 }

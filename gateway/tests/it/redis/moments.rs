@@ -10,7 +10,7 @@ const NOW: u64 = 1_900_000_000_500;
 const CLAIM: &str = include_str!("../../../../crates/redis/src/claim.lua");
 const SETTLE: &str = include_str!("../../../../crates/redis/src/settle.lua");
 const FORGET: &str = include_str!("../../../../crates/redis/src/forget.lua");
-const LOOK: &str = include_str!("../../../../crates/redis/src/look.lua");
+const LOOKUP_SCRIPT: &str = include_str!("../../../../crates/redis/src/look.lua");
 
 /// Runs a script with the server time set to `now`, and returns the lines of its reply.
 fn run(script: &str, now: u64, key: &str, arguments: &[&str]) -> Vec<String> {
@@ -19,8 +19,8 @@ fn run(script: &str, now: u64, key: &str, arguments: &[&str]) -> Vec<String> {
     assert!(script.contains(&time));
     let mut command = vec!["EVAL", &script, "1", key];
     command.extend(arguments);
-    let answer = shared().tell(&command).unwrap();
-    answer.lines().map(str::to_owned).collect()
+    let reply = shared().execute(&command).unwrap();
+    reply.lines().map(str::to_owned).collect()
 }
 
 /// Claims a key with a 200 ms lease and a record lifetime of one minute.
@@ -31,8 +31,8 @@ fn claim(now: u64, key: &str, token: &str) -> Vec<String> {
     run(CLAIM, now, key, &arguments)
 }
 
-fn outcome(answer: &[String]) -> &str {
-    &answer[1]
+fn outcome(reply: &[String]) -> &str {
+    &reply[1]
 }
 
 /// Writes a settled record that expires at Unix time 1,900,000,001.
@@ -57,12 +57,12 @@ fn settled(key: &str) {
 const END: u64 = (NOW / 1000 + 1) * 1000;
 
 #[test]
-fn the_server_time_is_told_to_the_millisecond() {
+fn the_server_time_is_reported_to_the_millisecond() {
     assert_eq!(claim(NOW, &fresh("ms"), "a")[0], NOW.to_string());
 }
 
 #[test]
-fn a_lease_ends_at_its_end() {
+fn a_lease_expires_exactly_at_its_deadline() {
     let key = fresh("lease");
     assert_eq!(outcome(&claim(NOW, &key, "a")), "owner");
     let early = claim(NOW + 199, &key, "b");
@@ -71,26 +71,26 @@ fn a_lease_ends_at_its_end() {
 }
 
 #[test]
-fn a_life_is_whole_seconds_rounded_up() {
+fn a_ttl_is_rounded_up_to_whole_seconds() {
     let key = fresh("life");
     claim(NOW, &key, "a");
-    let end = shared().tell(&["HGET", &key, "expires_at"]).unwrap();
+    let end = shared().execute(&["HGET", &key, "expires_at"]).unwrap();
     assert_eq!(end, (NOW / 1000 + 61).to_string());
 }
 
 #[test]
-fn a_record_ends_at_its_end_for_every_call() {
+fn a_record_expires_exactly_at_its_deadline_for_every_call() {
     let key = fresh("end");
     settled(&key);
     assert_eq!(outcome(&claim(END - 1, &key, "b")), "duplicate");
-    assert!(run(LOOK, END - 1, &key, &[]).len() > 1);
-    assert_eq!(run(LOOK, END, &key, &[]).len(), 1);
+    assert!(run(LOOKUP_SCRIPT, END - 1, &key, &[]).len() > 1);
+    assert_eq!(run(LOOKUP_SCRIPT, END, &key, &[]).len(), 1);
     assert_eq!(run(FORGET, END, &key, &["0", "b"])[1], "0");
     assert_eq!(outcome(&claim(END, &key, "b")), "owner");
 }
 
 #[test]
-fn a_settlement_is_written_over_a_record_at_its_end() {
+fn a_settlement_overwrites_a_record_that_has_just_expired() {
     let key = fresh("again");
     settled(&key);
     let record = [

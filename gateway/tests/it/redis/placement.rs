@@ -3,19 +3,19 @@
 use std::time::Duration;
 
 use hookgate_backend::store::{ClaimResult, ClaimStore as _, StoreError};
-use hookgate_backends::redis::{FREE, Redis, RedisCluster, Sentinel};
+use hookgate_backends::redis::{FREE_PORT, Redis, RedisCluster, Sentinel};
 use hookgate_redis::{RedisSettings, RedisStore};
 
 use super::{server, server_key, settings, store};
-use crate::contract::{lasting, request};
+use crate::contract::{long_lease_request, request};
 
 async fn owns(store: &RedisStore, key: &str) {
-    let claimed = store.claim(&lasting(key)).await;
+    let claimed = store.claim(&long_lease_request(key)).await;
     assert!(matches!(claimed, Ok(ClaimResult::Owner(_))), "{claimed:?}");
 }
 
-fn holds(node: &Redis, key: &str) -> bool {
-    let keys = node.tell(&["KEYS", &server_key(key)]).unwrap();
+fn has_key(node: &Redis, key: &str) -> bool {
+    let keys = node.execute(&["KEYS", &server_key(key)]).unwrap();
     !keys.is_empty()
 }
 
@@ -27,7 +27,7 @@ async fn a_claim_follows_its_slot_while_it_moves_and_afterwards() {
 
 /// A server that is set to announce a host name but has none redirects clients to `?:PORT`.
 #[tokio::test]
-async fn a_claim_finds_servers_that_should_have_names_and_have_none() {
+async fn a_claim_reaches_servers_whose_hostnames_are_missing() {
     let by_name = [
         "CONFIG",
         "SET",
@@ -36,20 +36,22 @@ async fn a_claim_finds_servers_that_should_have_names_and_have_none() {
     ];
     let cluster = RedisCluster::start().unwrap_or_else(|error| panic!("{error}"));
     for node in &cluster.nodes {
-        node.tell(&by_name).unwrap();
+        node.execute(&by_name).unwrap();
     }
     follows_a_moving_slot(&cluster).await;
 
     // A node that has never met another node does not know its own address either.
-    let alone = server(&["--cluster-enabled", "yes", "--cluster-port", FREE]);
-    alone.tell(&by_name).unwrap();
-    alone
-        .tell(&["CLUSTER", "ADDSLOTSRANGE", "0", "16383"])
+    let single_node = server(&["--cluster-enabled", "yes", "--cluster-port", FREE_PORT]);
+    single_node.execute(&by_name).unwrap();
+    single_node
+        .execute(&["CLUSTER", "ADDSLOTSRANGE", "0", "16383"])
         .unwrap();
-    alone.says("Cluster state changed: ok").unwrap();
+    single_node
+        .wait_for_output("Cluster state changed: ok")
+        .unwrap();
     let store = store(RedisSettings {
         cluster: true,
-        ..settings(alone.url())
+        ..settings(single_node.url())
     });
     owns(&store, "t.s.alone").await;
 }
@@ -64,22 +66,22 @@ async fn follows_a_moving_slot(cluster: &RedisCluster) {
     let home = cluster
         .nodes
         .iter()
-        .position(|node| holds(node, &key("before")));
+        .position(|node| has_key(node, &key("before")));
     let home = home.unwrap();
     let from = &cluster.nodes[home];
     let to = &cluster.nodes[(home + 1) % 3];
     let slot = from
-        .tell(&["CLUSTER", "KEYSLOT", &server_key(&key("before"))])
+        .execute(&["CLUSTER", "KEYSLOT", &server_key(&key("before"))])
         .unwrap();
-    let id = |node: &Redis| node.tell(&["CLUSTER", "MYID"]).unwrap();
+    let id = |node: &Redis| node.execute(&["CLUSTER", "MYID"]).unwrap();
 
-    to.tell(&["CLUSTER", "SETSLOT", &slot, "IMPORTING", &id(from)])
+    to.execute(&["CLUSTER", "SETSLOT", &slot, "IMPORTING", &id(from)])
         .unwrap();
-    from.tell(&["CLUSTER", "SETSLOT", &slot, "MIGRATING", &id(to)])
+    from.execute(&["CLUSTER", "SETSLOT", &slot, "MIGRATING", &id(to)])
         .unwrap();
     owns(&store, &key("asked")).await;
     assert!(
-        holds(to, &key("asked")),
+        has_key(to, &key("asked")),
         "a new key of a moving slot is made at its new home"
     );
     let again = store.claim(&request(&key("before"))).await;
@@ -90,10 +92,10 @@ async fn follows_a_moving_slot(cluster: &RedisCluster) {
 
     let port = to.address().port().to_string();
     let old = server_key(&key("before"));
-    from.tell(&["MIGRATE", "127.0.0.1", &port, &old, "0", "5000"])
+    from.execute(&["MIGRATE", "127.0.0.1", &port, &old, "0", "5000"])
         .unwrap();
     for node in [to, from] {
-        node.tell(&["CLUSTER", "SETSLOT", &slot, "NODE", &id(to)])
+        node.execute(&["CLUSTER", "SETSLOT", &slot, "NODE", &id(to)])
             .unwrap();
     }
     owns(&store, &key("moved")).await;
@@ -106,16 +108,16 @@ async fn follows_a_moving_slot(cluster: &RedisCluster) {
 
 /// Requests a failover, retrying until the sentinel knows enough about the replica to accept.
 async fn promote(sentinel: &Sentinel) {
-    let ask = async {
+    let query = async {
         while sentinel
             .server()
-            .tell(&["SENTINEL", "FAILOVER", "main"])
+            .execute(&["SENTINEL", "FAILOVER", "main"])
             .is_err()
         {
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
     };
-    tokio::time::timeout(Duration::from_secs(30), ask)
+    tokio::time::timeout(Duration::from_secs(30), query)
         .await
         .unwrap();
 }
@@ -126,23 +128,23 @@ async fn a_failover_by_sentinel_is_followed() {
     let port = primary.address().port().to_string();
     let replica = server(&["--replicaof", "127.0.0.1", &port]);
     replica
-        .says("MASTER <-> REPLICA sync: Finished with success")
+        .wait_for_output("MASTER <-> REPLICA sync: Finished with success")
         .unwrap();
     let sentinel = Sentinel::start(&primary).unwrap_or_else(|error| panic!("{error}"));
-    sentinel.server().says("+slave slave").unwrap();
+    sentinel.server().wait_for_output("+slave slave").unwrap();
     let by_sentinel = RedisSettings {
         sentinel_master: Some("main".into()),
         ..settings(sentinel.server().url())
     };
     let store = store(by_sentinel.clone());
     owns(&store, "t.s.before").await;
-    assert!(holds(&primary, "t.s.before"));
+    assert!(has_key(&primary, "t.s.before"));
 
     promote(&sentinel).await;
-    sentinel.server().says("+switch-master").unwrap();
+    sentinel.server().wait_for_output("+switch-master").unwrap();
     // Demote the old primary now. The sentinel would do this a few seconds later.
     let new = replica.address().port().to_string();
-    primary.tell(&["REPLICAOF", "127.0.0.1", &new]).unwrap();
+    primary.execute(&["REPLICAOF", "127.0.0.1", &new]).unwrap();
     let busy = store.claim(&request("t.s.readonly")).await;
     assert!(matches!(busy, Err(StoreError::Busy(_))), "{busy:?}");
     let found = async {
@@ -153,14 +155,14 @@ async fn a_failover_by_sentinel_is_followed() {
     tokio::time::timeout(Duration::from_secs(30), found)
         .await
         .unwrap();
-    assert!(holds(&replica, "t.s.after"));
+    assert!(has_key(&replica, "t.s.after"));
 
     let unknown = RedisSettings {
         sentinel_master: Some("other".into()),
         ..by_sentinel
     };
-    let refused = super::store(unknown).claim(&request("t.s.none")).await;
-    let message = refused.unwrap_err().to_string();
+    let result = super::store(unknown).claim(&request("t.s.none")).await;
+    let message = result.unwrap_err().to_string();
     assert!(
         message.contains("does not monitor a primary named \"other\""),
         "{message}"

@@ -14,20 +14,20 @@ use tokio::time::timeout;
 use super::{server, settings, store};
 use crate::contract::request;
 
-/// The test deadline. It is longer than any step takes on a busy machine, and shorter than [`PATIENCE`].
+/// The test deadline. It is longer than any step takes on a busy machine, and shorter than [`LONG_TIMEOUT`].
 const DEADLINE: Duration = Duration::from_secs(20);
 /// The timeout for one server. A client that waits for an unresponsive server before trying the next one misses
 /// [`DEADLINE`].
-const PATIENCE: Duration = Duration::from_secs(60);
+const LONG_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Starts a server that accepts connections and never responds.
 async fn silent() -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
     tokio::spawn(async move {
-        let mut held = Vec::new();
+        let mut connections = Vec::new();
         while let Ok((stream, _)) = listener.accept().await {
-            held.push(stream);
+            connections.push(stream);
         }
     });
     address
@@ -53,10 +53,10 @@ async fn slow(to: SocketAddr, after: Duration) -> (SocketAddr, Arc<AtomicUsize>)
     (address, count)
 }
 
-fn patient(nodes: Vec<String>) -> RedisSettings {
+fn long_timeout_settings(nodes: Vec<String>) -> RedisSettings {
     let mut settings = settings(String::new());
-    settings.timeouts.connect = PATIENCE;
-    settings.timeouts.call = PATIENCE;
+    settings.timeouts.connect = LONG_TIMEOUT;
+    settings.timeouts.call = LONG_TIMEOUT;
     RedisSettings { nodes, ..settings }
 }
 
@@ -65,20 +65,22 @@ fn is_owner(claimed: &Result<ClaimResult, StoreError>) -> bool {
 }
 
 #[tokio::test]
-async fn a_silent_sentinel_holds_up_no_claim_beside_a_good_one() {
+async fn an_unresponsive_sentinel_delays_no_claim_while_another_is_healthy() {
     let primary = server(&[]);
     let sentinel = Sentinel::start(&primary).unwrap_or_else(|error| panic!("{error}"));
     let silent = format!("redis://{}", silent().await);
     let nodes = vec![silent.clone(), sentinel.server().url(), silent];
     let store = store(RedisSettings {
         sentinel_master: Some("main".into()),
-        ..patient(nodes)
+        ..long_timeout_settings(nodes)
     });
     let first = request("t.s.first");
     let claimed = timeout(DEADLINE, store.claim(&first)).await;
     assert!(is_owner(&claimed.expect("it waits for the silent one")));
     // Drop the connection, so that the store has to find the server again.
-    primary.tell(&["CLIENT", "KILL", "TYPE", "normal"]).unwrap();
+    primary
+        .execute(&["CLIENT", "KILL", "TYPE", "normal"])
+        .unwrap();
     let again = async {
         while !is_owner(&store.claim(&request("t.s.again")).await) {
             tokio::task::yield_now().await;
@@ -88,15 +90,15 @@ async fn a_silent_sentinel_holds_up_no_claim_beside_a_good_one() {
 }
 
 #[tokio::test]
-async fn callers_that_give_up_do_not_have_the_next_connect_anew() {
+async fn cancelled_calls_do_not_force_the_next_call_to_reconnect() {
     let redis = server(&[]);
     let (address, connections) = slow(redis.address(), Duration::from_millis(600)).await;
-    let store = store(patient(vec![format!("redis://{address}")]));
+    let store = store(long_timeout_settings(vec![format!("redis://{address}")]));
     let claimed = async {
         for n in 0.. {
-            let mine = request(&format!("t.s.{n}"));
+            let own_request = request(&format!("t.s.{n}"));
             // This timeout is much shorter than the time needed to connect.
-            let claim = timeout(Duration::from_millis(100), store.claim(&mine)).await;
+            let claim = timeout(Duration::from_millis(100), store.claim(&own_request)).await;
             if claim.is_ok_and(|claimed| is_owner(&claimed)) {
                 return;
             }
@@ -109,23 +111,25 @@ async fn callers_that_give_up_do_not_have_the_next_connect_anew() {
 }
 
 #[tokio::test]
-async fn where_replicas_are_waited_for_the_connections_for_that_are_made_with_the_first() {
+async fn connections_for_replica_waits_are_opened_with_the_first_connection() {
     let redis = server(&[]);
     for (replicas, expected) in [(1, 9), (0, 1)] {
         let (address, connections) = slow(redis.address(), Duration::ZERO).await;
         let store = store(RedisSettings {
             wait_replicas: replicas,
-            ..patient(vec![format!("redis://{address}")])
+            ..long_timeout_settings(vec![format!("redis://{address}")])
         });
         assert!(is_owner(
             &store.claim(&request(&format!("t.s.{replicas}"))).await
         ));
-        let made = async {
+        let connected = async {
             while connections.load(Ordering::SeqCst) < expected {
                 tokio::task::yield_now().await;
             }
         };
-        timeout(DEADLINE, made).await.expect("they are not made");
+        timeout(DEADLINE, connected)
+            .await
+            .expect("they are not made");
         assert!(is_owner(
             &store.claim(&request(&format!("t.s.{replicas}.more"))).await
         ));

@@ -79,17 +79,17 @@ impl Run {
         claim.take_over = self.random.bool().then(|| self.token());
         claim.queue = format!("q{}", self.random.u32(..2));
         claim.content.digest = self.content();
-        claim.content.of_version_1 = self.random.bool().then(|| self.content());
+        claim.content.version_1 = self.random.bool().then(|| self.content());
         claim.any_content = self.random.bool();
         claim
     }
 
     fn settlement(&mut self, generation: u32) -> Settlement {
         let token = self.token();
-        let answer = self.random.u32(..1000).to_string();
+        let response_body = self.random.u32(..1000).to_string();
         let mut claim = match self.random.u32(..4) {
             0 => open(self.now, token, generation),
-            _ => accepted(self.now, token, generation, &answer),
+            _ => accepted(self.now, token, generation, &response_body),
         };
         match self.random.u32(..4) {
             // This record is already expired when it is written.
@@ -121,24 +121,24 @@ async fn make(call: &Call, key: &str, on: &impl ClaimStore) -> (Seen, Option<Cla
             on.settle(settlement).await.unwrap();
             Seen::Done
         }
-        Call::Release(token, how) => {
-            on.release(key, *token, *how).await.unwrap();
+        Call::Release(token, mode) => {
+            on.release(key, *token, *mode).await.unwrap();
             Seen::Done
         }
-        Call::Forget(asked) => Seen::Forgotten(on.forget(key, asked).await.unwrap()),
+        Call::Forget(reopen) => Seen::Forgotten(on.forget(key, reopen).await.unwrap()),
     };
-    (seen, on.look(key).await.unwrap())
+    (seen, on.get_claim(key).await.unwrap())
 }
 
 /// Returns `claim` with the fields that cannot be identical in two stores copied from `other`, provided that they are
 /// close enough. These fields are the timestamps and the random tokens that `forget` generates.
-fn near(claim: &Claim, other: &Claim, tokens: &[ClaimToken]) -> Claim {
+fn align_with(claim: &Claim, other: &Claim, tokens: &[ClaimToken]) -> Claim {
     // Leases expire either immediately or in 20 s, so a threshold of 5 s separates the two cases.
     let soon = SystemClock.wall_ms() + 5000;
     let mut near = claim.clone();
-    let take = |mine: &mut u64, other: u64, most: u64| {
-        if mine.abs_diff(other) <= most {
-            *mine = other;
+    let take = |value: &mut u64, other: u64, tolerance: u64| {
+        if value.abs_diff(other) <= tolerance {
+            *value = other;
         }
     };
     take(&mut near.first_at, other.first_at, 10_000);
@@ -153,7 +153,7 @@ fn near(claim: &Claim, other: &Claim, tokens: &[ClaimToken]) -> Claim {
 }
 
 #[tokio::test]
-async fn random_sequences_have_the_outcomes_of_the_rules() {
+async fn random_sequences_match_the_claim_rules() {
     let redis = store(settings(shared().url()));
     let memory = MemoryStore::new(Arc::new(SystemClock));
     for seed in 0..SEQUENCES {
@@ -169,13 +169,13 @@ async fn random_sequences_have_the_outcomes_of_the_rules() {
             let (expected, record) = make(&call, &run.key, &memory).await;
             let seen = match (seen, &expected) {
                 (Seen::Duplicate(seen), Seen::Duplicate(expected)) => {
-                    Seen::Duplicate(Box::new(near(&seen, expected, &run.tokens)))
+                    Seen::Duplicate(Box::new(align_with(&seen, expected, &run.tokens)))
                 }
                 (seen, _) => seen,
             };
             assert_eq!(seen, expected, "seed {seed}, step {step}");
             let found = match (&found, &record) {
-                (Some(found), Some(record)) => Some(near(found, record, &run.tokens)),
+                (Some(found), Some(record)) => Some(align_with(found, record, &run.tokens)),
                 _ => found,
             };
             assert_eq!(found, record, "seed {seed}, step {step}");

@@ -34,12 +34,12 @@ async fn a_search_reads_every_page_under_a_prefix_with_glob_characters() {
 }
 
 #[tokio::test]
-async fn a_user_who_may_not_scan_is_told_which_permission_is_missing() {
+async fn a_denied_scan_names_the_missing_permission() {
     let redis = server(&[]);
     let user = [
         "ACL", "SETUSER", "joe", "on", ">s3cret", "~*", "+@all", "-scan",
     ];
-    redis.tell(&user).unwrap();
+    redis.execute(&user).unwrap();
     let store = store(RedisSettings {
         username: Some("joe".into()),
         password: Some(Password::new("s3cret")),

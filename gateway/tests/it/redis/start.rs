@@ -2,7 +2,7 @@
 
 use hookgate_backend::inspect::{Finding, FindingSeverity, Inspect as _};
 use hookgate_backend::store::{ClaimResult, ClaimStore as _};
-use hookgate_backends::redis::FREE;
+use hookgate_backends::redis::FREE_PORT;
 use hookgate_redis::{Password, RedisOpenError, RedisSettings, RedisStore};
 
 use super::bench::shared;
@@ -13,7 +13,7 @@ async fn open(settings: RedisSettings) -> Result<RedisStore, RedisOpenError> {
     RedisStore::open(settings, skew()).await
 }
 
-async fn refusal(settings: RedisSettings) -> String {
+async fn startup_error(settings: RedisSettings) -> String {
     open(settings).await.err().unwrap().to_string()
 }
 
@@ -22,9 +22,9 @@ async fn findings(settings: RedisSettings) -> Vec<Finding> {
 }
 
 #[tokio::test]
-async fn a_server_that_may_evict_claims_is_refused_with_the_remedy() {
+async fn a_server_that_may_evict_claims_is_rejected_with_the_remedy() {
     let redis = server(&["--maxmemory-policy", "allkeys-lru"]);
-    let message = refusal(settings(redis.url())).await;
+    let message = startup_error(settings(redis.url())).await;
     assert_eq!(
         message,
         format!(
@@ -43,20 +43,28 @@ async fn a_server_that_may_evict_claims_is_refused_with_the_remedy() {
 }
 
 #[tokio::test]
-async fn persistence_is_reported_and_demanded_where_the_operator_says_so() {
+async fn persistence_is_reported_and_required_if_configured() {
     let volatile = settings(shared().url());
     let found = findings(volatile.clone()).await;
-    let about = |found: &[Finding], what: &str| {
-        let mut about = found.iter().filter(|finding| finding.what.contains(what));
-        about.next().map(|finding| finding.gravity)
+    let mentions = |found: &[Finding], description: &str| {
+        let mut mentions = found
+            .iter()
+            .filter(|finding| finding.message.contains(description));
+        mentions.next().map(|finding| finding.severity)
     };
-    assert_eq!(about(&found, "AOF is off"), Some(FindingSeverity::Warning));
-    assert_eq!(about(&found, "has no replica"), Some(FindingSeverity::Note));
+    assert_eq!(
+        mentions(&found, "AOF is off"),
+        Some(FindingSeverity::Warning)
+    );
+    assert_eq!(
+        mentions(&found, "has no replica"),
+        Some(FindingSeverity::Note)
+    );
     let strict = RedisSettings {
         require_persistence: true,
         ..volatile
     };
-    let message = refusal(strict).await;
+    let message = startup_error(strict).await;
     assert!(message.contains("AOF is off"), "{message}");
 
     let logging = server(&["--appendonly", "yes"]);
@@ -65,20 +73,20 @@ async fn persistence_is_reported_and_demanded_where_the_operator_says_so() {
         ..settings(logging.url())
     };
     assert_eq!(
-        about(&findings(strict.clone()).await, "(AOF)"),
+        mentions(&findings(strict.clone()).await, "(AOF)"),
         Some(FindingSeverity::Note)
     );
     assert!(open(strict).await.is_ok());
 }
 
 #[tokio::test]
-async fn a_server_that_cannot_take_a_claim_is_refused() {
+async fn a_server_that_cannot_take_a_claim_is_rejected() {
     let full = server(&["--maxmemory", "1"]);
-    let message = refusal(settings(full.url())).await;
+    let message = startup_error(settings(full.url())).await;
     assert!(message.starts_with("a test claim failed"), "{message}");
     assert!(message.contains("OOM"), "{message}");
     let replica = server(&["--replicaof", "127.0.0.1", "1"]);
-    let message = refusal(settings(replica.url())).await;
+    let message = startup_error(settings(replica.url())).await;
     assert!(
         message.contains("is a replica, which cannot store claims"),
         "{message}"
@@ -86,10 +94,10 @@ async fn a_server_that_cannot_take_a_claim_is_refused() {
 }
 
 #[tokio::test]
-async fn a_user_without_a_command_is_told_which_are_needed() {
+async fn a_denied_command_is_reported_with_the_required_commands() {
     let redis = server(&[]);
     redis
-        .tell(&[
+        .execute(&[
             "ACL",
             "SETUSER",
             "joe",
@@ -105,7 +113,7 @@ async fn a_user_without_a_command_is_told_which_are_needed() {
         password: Some(Password::new("s3cret")),
         ..settings(redis.url())
     };
-    let message = refusal(login).await;
+    let message = startup_error(login).await;
     assert!(
         message.contains("can't run this command") && message.contains("PEXPIREAT"),
         "{message}"
@@ -125,7 +133,7 @@ async fn a_wrong_password_is_not_shown() {
         ..right.clone()
     };
     assert!(!format!("{wrong:?}").contains("s3cret"));
-    let message = refusal(wrong).await;
+    let message = startup_error(wrong).await;
     assert_eq!(
         message,
         format!(
@@ -138,12 +146,12 @@ async fn a_wrong_password_is_not_shown() {
         password: None,
         ..right
     };
-    let message = refusal(none).await;
+    let message = startup_error(none).await;
     assert!(message.contains("NOAUTH"), "{message}");
 }
 
 #[tokio::test]
-async fn addresses_that_cannot_be_are_refused_with_the_reason() {
+async fn invalid_addresses_are_rejected_with_the_reason() {
     let nodes = |nodes: &[&str]| RedisSettings {
         nodes: nodes.iter().map(ToString::to_string).collect(),
         ..RedisSettings::default()
@@ -179,15 +187,15 @@ async fn addresses_that_cannot_be_are_refused_with_the_reason() {
 }
 
 #[tokio::test]
-async fn a_cluster_is_told_from_a_single_server() {
+async fn a_cluster_is_distinguished_from_a_single_server() {
     let mistaken = RedisSettings {
         cluster: true,
         ..settings(shared().url())
     };
-    let message = refusal(mistaken).await;
+    let message = startup_error(mistaken).await;
     assert!(message.contains("cluster support disabled"), "{message}");
-    let cluster = server(&["--cluster-enabled", "yes", "--cluster-port", FREE]);
-    let message = refusal(settings(cluster.url())).await;
+    let cluster = server(&["--cluster-enabled", "yes", "--cluster-port", FREE_PORT]);
+    let message = startup_error(settings(cluster.url())).await;
     assert!(message.ends_with("hint: set cluster = true"), "{message}");
 }
 
@@ -206,7 +214,7 @@ async fn tls_trusts_the_authorities_that_were_named() {
     }
     let redis = server(&[
         "--tls-port",
-        FREE,
+        FREE_PORT,
         "--tls-cert-file",
         &path("own.crt"),
         "--tls-key-file",
@@ -216,15 +224,15 @@ async fn tls_trusts_the_authorities_that_were_named() {
         "--tls-ca-cert-file",
         &path("own.crt"),
     ]);
-    let url = format!("rediss://127.0.0.1:{}", redis.others()[0]);
+    let url = format!("rediss://127.0.0.1:{}", redis.extra_ports()[0]);
     let trusting = |name: &str| RedisSettings {
         certificate_authorities: Some(files.path().join(name)),
         ..settings(url.clone())
     };
     assert!(open(trusting("own.crt")).await.is_ok());
-    let message = refusal(trusting("other.crt")).await;
+    let message = startup_error(trusting("other.crt")).await;
     assert!(message.contains("certificate"), "{message}");
-    let message = refusal(trusting("none.crt")).await;
+    let message = startup_error(trusting("none.crt")).await;
     assert!(
         message.contains("cannot read") && message.contains("none.crt"),
         "{message}"
@@ -232,35 +240,40 @@ async fn tls_trusts_the_authorities_that_were_named() {
 }
 
 #[tokio::test]
-async fn a_record_can_be_read_by_a_person_and_goes_by_itself() {
+async fn a_record_is_human_readable_and_expires_automatically() {
     let store = store(settings(shared().url()));
-    let mine = request(&fresh("readable"));
+    let own_request = request(&fresh("readable"));
     assert!(matches!(
-        store.claim(&mine).await,
+        store.claim(&own_request).await,
         Ok(ClaimResult::Owner(_))
     ));
-    let key = server_key(&mine.key);
-    let field = |name: &str| shared().tell(&["HGET", &key, name]).unwrap();
+    let key = server_key(&own_request.key);
+    let field = |name: &str| shared().execute(&["HGET", &key, name]).unwrap();
     assert_eq!(
         (field("state"), field("generation")),
         ("processing".into(), "0".into())
     );
     assert_eq!(
         (field("group"), field("queue")),
-        (mine.group.clone(), "q".into())
+        (own_request.group.clone(), "q".into())
     );
     let ends = || -> u64 {
         shared()
-            .tell(&["PEXPIRETIME", &key])
+            .execute(&["PEXPIRETIME", &key])
             .unwrap()
             .parse()
             .unwrap()
     };
     let expires_at: u64 = field("expires_at").parse().unwrap();
     assert_eq!(ends(), (expires_at + 60) * 1000);
-    let settled = accepted(field("first_at").parse().unwrap(), mine.token, 0, "hello");
+    let settled = accepted(
+        field("first_at").parse().unwrap(),
+        own_request.token,
+        0,
+        "hello",
+    );
     let settlement = hookgate_backend::store::Settlement {
-        key: mine.key.clone(),
+        key: own_request.key.clone(),
         claim: settled.clone(),
     };
     store.settle(&settlement).await.unwrap();
@@ -270,12 +283,12 @@ async fn a_record_can_be_read_by_a_person_and_goes_by_itself() {
 }
 
 #[tokio::test]
-async fn every_answer_tells_the_servers_time() {
+async fn every_response_includes_the_server_time() {
     let skew = skew();
     // Start with a recorded clock skew of one hour.
     skew.observe(0, 0, 3_600_000, std::time::Duration::ZERO);
-    assert!(skew.apart().as_secs() > 0);
+    assert!(skew.magnitude().as_secs() > 0);
     let store = RedisStore::connect(settings(shared().url()), std::sync::Arc::clone(&skew));
-    store.unwrap().look(&fresh("time")).await.unwrap();
-    assert_eq!(skew.apart().as_millis(), 0);
+    store.unwrap().get_claim(&fresh("time")).await.unwrap();
+    assert_eq!(skew.magnitude().as_millis(), 0);
 }

@@ -13,15 +13,15 @@ const LONGEST: usize = 4000;
 pub fn response() -> Option<Response> {
     let status = text("accepted_status").and_then(|text| text.parse().ok());
     let status = status.filter(|status| (200..=299).contains(status));
-    let Some(answer) = text("accepted_answer").filter(|text| text.len() <= LONGEST) else {
+    let Some(response_body) = text("accepted_answer").filter(|text| text.len() <= LONGEST) else {
         return status.map(Response::empty);
     };
     // An XML declaration must come first in the document, and multi-line option values often start with whitespace.
-    let document = answer.trim_ascii_start();
+    let document = response_body.trim_ascii_start();
     let (media_type, body) = match document.as_bytes().first() {
         Some(b'{') => ("application/json", document),
         Some(b'<') => ("text/xml; charset=utf-8", document),
-        _ => ("text/plain; charset=utf-8", answer.as_str()),
+        _ => ("text/plain; charset=utf-8", response_body.as_str()),
     };
     Some(Response {
         status: status.unwrap_or(200),

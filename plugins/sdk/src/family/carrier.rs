@@ -25,14 +25,14 @@ impl Carrier {
     }
 
     /// Creates a carrier from a header name or a locator such as `query:signature`.
-    pub(super) fn at(place: String) -> Result<Self, Rejection> {
-        let place = if locator::begins(&place) {
-            Locator::parse(&place).map_err(|problem| wrong("header", problem))?
+    pub(super) fn at(location: String) -> Result<Self, Rejection> {
+        let location = if locator::begins(&location) {
+            Locator::parse(&location).map_err(|problem| wrong("header", problem))?
         } else {
-            Locator::Header(place)
+            Locator::Header(location)
         };
         Ok(Self {
-            place,
+            place: location,
             other_headers: Vec::new(),
             list_separator: None,
         })
@@ -96,14 +96,14 @@ impl Carrier {
     }
 
     /// Returns a missing-signature rejection that names the expected location.
-    pub(super) fn lacks(&self, how: &str) -> Rejection {
+    pub(super) fn lacks(&self, reason: &str) -> Rejection {
         let (kind, name) = match &self.place {
             Locator::Header(name) => ("header ", name.as_str()),
             Locator::Query(name) => ("query parameter ", name.as_str()),
             Locator::Form(name) | Locator::Json(name) => ("field ", name.as_str()),
             _ => ("signature", ""),
         };
-        Rejection::missing_signature([kind, name, ": ", how].concat())
+        Rejection::missing_signature([kind, name, ": ", reason].concat())
     }
 }
 

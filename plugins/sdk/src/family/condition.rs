@@ -33,18 +33,18 @@ impl Condition {
     }
 
     fn parse(text: &str) -> Result<Self, &'static str> {
-        let place = |text| word(text).and_then(Locator::parse);
+        let parse_locator = |text| word(text).and_then(Locator::parse);
         if let Some(denied) = text.strip_prefix('!') {
             return match denied.split_once('=') {
-                Some((at, value)) => Ok(Self::IsNot(place(at)?, value.into())),
-                None => place(denied).map(Self::Absent),
+                Some((at, value)) => Ok(Self::IsNot(parse_locator(at)?, value.into())),
+                None => parse_locator(denied).map(Self::Absent),
             };
         }
         match text.split_once('=') {
             Some(("method", method)) => Ok(Self::Method(word(method)?.into())),
             Some(("body", body)) => Ok(Self::Body(body.into())),
             Some((at, value)) => Ok(Self::Is(Locator::parse(at)?, value.into())),
-            None => place(text).map(Self::Present),
+            None => parse_locator(text).map(Self::Present),
         }
     }
 
@@ -132,7 +132,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_condition_is_a_method_a_value_or_whether_something_is_there() {
+    fn a_condition_tests_a_method_a_value_or_presence() {
         let header = |name: &str| Locator::Header(name.into());
         let cases = [
             ("method=OPTIONS", Condition::Method("OPTIONS".into())),
@@ -151,7 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn a_value_may_hold_blanks() {
+    fn a_value_may_contain_spaces() {
         assert_eq!(
             split("json:/type=url verification"),
             ["json:/type=url verification"]

@@ -14,7 +14,7 @@ use crate::{Rejection, delivery, time};
 /// Number of bytes inspected at the start of the body.
 const BEGINNING: u64 = 1024;
 
-/// Checks the value `text` of the template piece at index `place`. Timestamps are skipped, because they are parsed in a
+/// Checks the value `text` of the template piece at index `index`. Timestamps are skipped, because they are parsed in a
 /// strict format elsewhere.
 ///
 /// # Errors
@@ -22,11 +22,11 @@ const BEGINNING: u64 = 1024;
 /// Returns a malformed rejection if the value's start or end is ambiguous.
 pub(super) fn check_value(
     template: &[Piece],
-    place: usize,
+    index: usize,
     text: &[u8],
     unit: &TimeUnit,
 ) -> Result<(), Rejection> {
-    let (before, from) = template.split_at(place);
+    let (before, from) = template.split_at(index);
     let [Piece::Located(_) | Piece::Id, rest @ ..] = from else {
         return Ok(());
     };
@@ -42,10 +42,10 @@ pub(super) fn check_value(
     );
     // A value counts as adjacent to the body even with a timestamp in between, because a body can contain a timestamp
     // too.
-    let mut at_once = rest
+    let mut adjacent = rest
         .iter()
         .take_while(|piece| !matches!(piece, Piece::Literal(_)));
-    let touches_body = follows_body || at_once.any(|piece| *piece == Piece::Body);
+    let touches_body = follows_body || adjacent.any(|piece| *piece == Piece::Body);
     if could_end_elsewhere
         || touches_body && holds_body(&text)
         || (is_ended || touches_body) && text.bytes().any(|byte| byte.is_ascii_control())
@@ -117,12 +117,12 @@ fn ends_as_url(url: &str) -> bool {
 /// Returns whether `text` contains its delimiter `end`, followed by something that could be the next template value.
 fn holds_next(text: &str, end: &str, rest: &[Piece], unit: &TimeUnit) -> bool {
     let parts: Vec<_> = text.split(end).collect();
-    let behind = parts.get(1..).unwrap_or_default();
+    let after = parts.get(1..).unwrap_or_default();
     match rest {
-        _ if behind.is_empty() => false,
-        [Piece::Timestamp, ..] => holds_time(behind, end, unit),
+        _ if after.is_empty() => false,
+        [Piece::Timestamp, ..] => holds_time(after, end, unit),
         // Ids and timestamps may contain dots and colons, but not the characters that typically start a body.
-        [Piece::Body, ..] => behind
+        [Piece::Body, ..] => after
             .iter()
             .any(|part| part.contains(['{', '[', '<', '"', '='])),
         // A digest has a fixed length, so the boundary is unambiguous.
@@ -135,14 +135,14 @@ fn holds_next(text: &str, end: &str, rest: &[Piece], unit: &TimeUnit) -> bool {
 fn holds_time(parts: &[&str], end: &str, unit: &TimeUnit) -> bool {
     /// Real ids and timestamps have fewer parts. Checking every run in a longer list would be too expensive.
     const MOST: usize = 16;
-    let could_be = |parts: &[&str]| {
+    let could_be_time = |parts: &[&str]| {
         let time = unit.read(&parts.join(end));
         time.is_some_and(time::is_of_our_age)
     };
     parts.len() > MOST
         || (0..parts.len()).any(|from| {
             let rest = parts.get(from..).unwrap_or_default();
-            (1..=rest.len()).any(|length| rest.get(..length).is_some_and(could_be))
+            (1..=rest.len()).any(|length| rest.get(..length).is_some_and(could_be_time))
         })
 }
 
@@ -172,18 +172,18 @@ mod tests {
     use super::super::template;
     use super::*;
 
-    /// Checks a value that is placed between the template fragments `before` and `behind`.
-    fn check(piece: Piece, value: &str, before: &str, behind: &str) -> Result<(), Rejection> {
+    /// Checks a value that is placed between the template fragments `before` and `after`.
+    fn check(piece: Piece, value: &str, before: &str, after: &str) -> Result<(), Rejection> {
         let parse = |text: &str| match text {
             "" => Vec::new(),
             text => template::parse(text).unwrap(),
         };
         let mut template = parse(before);
-        let place = template.len();
+        let index = template.len();
         template.push(piece);
-        template.extend(parse(behind));
+        template.extend(parse(after));
         let unit = TimeUnit::parse("s rfc3339").unwrap();
-        check_value(&template, place, value.as_bytes(), &unit)
+        check_value(&template, index, value.as_bytes(), &unit)
     }
 
     fn nonce() -> Piece {
@@ -191,8 +191,8 @@ mod tests {
     }
 
     #[test]
-    fn a_value_that_could_end_or_begin_elsewhere_is_refused() {
-        for (value, before, behind) in [
+    fn a_value_with_ambiguous_boundaries_is_rejected() {
+        for (value, before, after) in [
             ("a.b", "", ".{method}"),
             ("a\nb", "", ".{body}"),
             ("a.\nb", "", "\n{body}"),
@@ -208,15 +208,15 @@ mod tests {
             ("}a", "{body}", ""),
         ] {
             for piece in [nonce(), Piece::Id] {
-                let refused = check(piece, value, before, behind);
-                assert!(refused.is_err(), "{before:?} {value:?} {behind:?}");
+                let result = check(piece, value, before, after);
+                assert!(result.is_err(), "{before:?} {value:?} {after:?}");
             }
         }
     }
 
     #[test]
-    fn a_value_that_can_be_cut_in_one_way_is_taken() {
-        for (value, before, behind) in [
+    fn a_value_with_unambiguous_boundaries_is_accepted() {
+        for (value, before, after) in [
             ("a;b", "", ";ts:{timestamp}"),
             ("a.b", "", "{body}"),
             ("evt.1", "", ".{timestamp}.{body}"),
@@ -230,14 +230,14 @@ mod tests {
             ("a \"b\"\n=c", "{form:a}", "{secret}{form:b}"),
             ("a=b", "", "{timestamp}"),
         ] {
-            let taken = check(nonce(), value, before, behind);
-            assert!(taken.is_ok(), "{before:?} {value:?} {behind:?}");
+            let result = check(nonce(), value, before, after);
+            assert!(result.is_ok(), "{before:?} {value:?} {after:?}");
         }
         assert!(check(Piece::Timestamp, "12:30:00", "", ":{body}").is_ok());
     }
 
     #[test]
-    fn a_body_begins_as_one() {
+    fn a_body_must_have_a_recognizable_start() {
         for body in [
             "",
             "{\"a\":1}",
@@ -265,7 +265,7 @@ mod tests {
     }
 
     #[test]
-    fn a_url_holds_no_bodys_beginning() {
+    fn a_url_may_not_contain_the_start_of_a_body() {
         for url in ["https://h/p?a[]=1", "https://h/p?a=%7B%22"] {
             assert!(ends_as_url(url), "{url}");
         }

@@ -213,7 +213,7 @@ impl Transform for Redact {
 
     fn apply(&self, event: Event) -> Result<Vec<Item>, String> {
         let content_type = event.content_type.unwrap_or_default().to_ascii_lowercase();
-        let charset = Charset::of(&content_type, &event.body);
+        let charset = Charset::detect(&content_type, &event.body);
         let bytes = event
             .body
             .strip_prefix("\u{feff}".as_bytes())

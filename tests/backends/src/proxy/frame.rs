@@ -18,13 +18,13 @@ impl Protocol {
         }
     }
 
-    /// Returns the length of the first response in `bytes`, or `None` if it is incomplete. `ended` means that the
+    /// Returns the length of the first response in `bytes`, or `None` if it is incomplete. `is_eof` means that the
     /// server will send no more data.
-    pub(super) fn reply(self, request: &[u8], bytes: &[u8], ended: bool) -> Option<usize> {
+    pub(super) fn reply(self, request: &[u8], bytes: &[u8], is_eof: bool) -> Option<usize> {
         match self {
             Self::Redis => resp(bytes),
             Self::Http if request.starts_with(b"HEAD ") || is_bodiless(bytes) => head(bytes),
-            Self::Http => http(bytes, Body::UntilEnd, ended),
+            Self::Http => http(bytes, Body::UntilEnd, is_eof),
         }
     }
 
@@ -63,7 +63,7 @@ fn is_bodiless(reply: &[u8]) -> bool {
     matches!(status, Some(b"204" | b"304"))
 }
 
-fn http(bytes: &[u8], without_length: Body, ended: bool) -> Option<usize> {
+fn http(bytes: &[u8], without_length: Body, is_eof: bool) -> Option<usize> {
     let head = head(bytes)?;
     let length = header(bytes, "content-length").and_then(|length| length.parse::<usize>().ok());
     let chunked = header(bytes, "transfer-encoding").is_some_and(|coding| coding == "chunked");
@@ -71,7 +71,7 @@ fn http(bytes: &[u8], without_length: Body, ended: bool) -> Option<usize> {
         _ if chunked => chunks(bytes, head),
         (Some(length), _) => (bytes.len() >= head + length).then_some(head + length),
         (None, Body::None) => Some(head),
-        (None, Body::UntilEnd) => ended.then_some(bytes.len()),
+        (None, Body::UntilEnd) => is_eof.then_some(bytes.len()),
     }
 }
 
@@ -147,8 +147,8 @@ mod tests {
         for end in 0..whole.len() {
             assert_eq!(length(&whole[..end]), None, "{end}");
         }
-        let more = [whole, b"+more\r\n"].concat();
-        assert_eq!(length(&more), Some(whole.len()));
+        let extended = [whole, b"+more\r\n"].concat();
+        assert_eq!(length(&extended), Some(whole.len()));
     }
 
     #[test]
@@ -168,23 +168,23 @@ mod tests {
     }
 
     #[test]
-    fn an_http_answer_ends_with_its_body() {
-        for answer in [
+    fn an_http_response_ends_with_its_body() {
+        for response in [
             "HTTP/1.1 200 OK\r\nContent-Length: 3\r\n\r\nabc",
             "HTTP/1.1 204 No Content\r\n\r\n",
             "HTTP/1.1 200 OK\r\ntransfer-encoding: chunked\r\n\r\n3\r\nabc\r\n0\r\nx: y\r\n\r\n",
         ] {
-            ends_with(Protocol::Http, answer.as_bytes());
+            ends_with(Protocol::Http, response.as_bytes());
         }
     }
 
     #[test]
-    fn an_http_answer_without_a_length_ends_with_its_connection() {
-        let answer = b"HTTP/1.0 200 OK\r\n\r\nabc";
-        assert_eq!(Protocol::Http.reply(b"GET /", answer, false), None);
+    fn an_http_response_without_a_length_ends_with_its_connection() {
+        let response = b"HTTP/1.0 200 OK\r\n\r\nabc";
+        assert_eq!(Protocol::Http.reply(b"GET /", response, false), None);
         assert_eq!(
-            Protocol::Http.reply(b"GET /", answer, true),
-            Some(answer.len())
+            Protocol::Http.reply(b"GET /", response, true),
+            Some(response.len())
         );
         let head = b"HTTP/1.1 200 OK\r\ncontent-length: 9\r\n\r\n";
         assert_eq!(
@@ -194,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn a_request_is_named_by_what_it_asks_for() {
+    fn a_request_is_named_by_its_operation() {
         let redis = b"*2\r\n$7\r\nevalsha\r\n$1\r\nx\r\n";
         assert_eq!(Protocol::Redis.operation(redis), "EVALSHA");
         let aws = b"POST / HTTP/1.1\r\nX-Amz-Target: DynamoDB_20120810.PutItem\r\n\r\n";

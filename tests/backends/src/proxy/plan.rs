@@ -19,7 +19,7 @@ pub enum Fault {
     /// The request is discarded without a response, and the connection stays open.
     Blackhole,
     /// The request is not forwarded, and the proxy responds with these bytes.
-    Answer(Vec<u8>),
+    Respond(Vec<u8>),
 }
 
 impl Fault {
@@ -27,7 +27,7 @@ impl Fault {
     pub fn aws(status: u16, kind: &str) -> Self {
         let body = format!(r#"{{"__type":"{kind}","message":"injected"}}"#);
         let length = body.len();
-        Self::Answer(
+        Self::Respond(
             format!(
                 "HTTP/1.1 {status} Injected\r\ncontent-type: application/x-amz-json-1.0\r\n\
                  x-amzn-errortype: {kind}\r\ncontent-length: {length}\r\n\r\n{body}"
@@ -39,7 +39,7 @@ impl Fault {
     /// Returns a fault that responds with a Redis error, for example
     /// `redis("LOADING Redis is loading the dataset in memory")`.
     pub fn redis(line: &str) -> Self {
-        Self::Answer(format!("-{line}\r\n").into_bytes())
+        Self::Respond(format!("-{line}\r\n").into_bytes())
     }
 }
 
@@ -50,7 +50,7 @@ pub struct Plan {
     operations: Vec<String>,
     /// The number of requests that the plan has applied to so far.
     counted: u64,
-    way: Way,
+    mode: Way,
 }
 
 #[derive(Debug, Clone, Default)]
@@ -73,23 +73,23 @@ impl Plan {
 
     /// Returns a plan that injects `fault` into every request.
     pub fn always(fault: Fault) -> Self {
-        Self::of(Way::Always(fault))
+        Self::with_mode(Way::Always(fault))
     }
 
     /// Returns a plan that injects `faults` into consecutive requests, and forwards later requests normally.
     pub fn script(faults: impl IntoIterator<Item = Fault>) -> Self {
-        Self::of(Way::Script(faults.into_iter().collect()))
+        Self::with_mode(Way::Script(faults.into_iter().collect()))
     }
 
     /// Returns a plan that injects each fault with the given probability. The probabilities must sum to at most 1.
     pub fn random(seed: u64, faults: impl IntoIterator<Item = (f64, Fault)>) -> Self {
         let faults = faults.into_iter().collect();
-        Self::of(Way::Random { seed, faults })
+        Self::with_mode(Way::Random { seed, faults })
     }
 
-    fn of(way: Way) -> Self {
+    fn with_mode(mode: Way) -> Self {
         Self {
-            way,
+            mode,
             ..Self::default()
         }
     }
@@ -97,14 +97,14 @@ impl Plan {
     /// Restricts the plan to an operation: a Redis command, or the part of `X-Amz-Target` after the dot. Repeated calls
     /// add more operations. Other requests are forwarded normally and do not advance the plan.
     #[must_use]
-    pub fn on(mut self, operation: &str) -> Self {
+    pub fn for_operation(mut self, operation: &str) -> Self {
         self.operations.push(operation.to_owned());
         self
     }
 
     /// Returns whether to refuse the connection with index `number`.
     pub(super) fn refuses(&mut self, number: u64) -> bool {
-        match &mut self.way {
+        match &mut self.mode {
             Way::Healthy => false,
             Way::Always(fault) => *fault == Fault::Refuse,
             Way::Script(faults) => {
@@ -129,7 +129,7 @@ impl Plan {
         }
         let number = self.counted;
         self.counted += 1;
-        let fault = match &mut self.way {
+        let fault = match &mut self.mode {
             Way::Healthy => Fault::None,
             Way::Always(fault) => fault.clone(),
             Way::Script(faults) => faults.pop_front().unwrap_or(Fault::None),
@@ -172,13 +172,13 @@ mod tests {
     }
 
     #[test]
-    fn a_seed_says_everything_and_another_says_otherwise() {
+    fn the_seed_determines_the_faults() {
         assert_eq!(decisions(7), decisions(7));
         assert_ne!(decisions(7), decisions(8));
     }
 
     #[test]
-    fn faults_come_as_often_as_they_should() {
+    fn faults_occur_at_the_configured_rate() {
         let decisions = decisions(1);
         let share = |wanted: &Fault| decisions.iter().filter(|fault| *fault == wanted).count();
         assert!((150..250).contains(&share(&Fault::CutBefore)));
@@ -191,8 +191,8 @@ mod tests {
     }
 
     #[test]
-    fn only_what_a_plan_is_about_counts() {
-        let mut plan = Plan::script([Fault::CutAfter]).on("EVALSHA");
+    fn only_operations_that_match_the_plan_are_counted() {
+        let mut plan = Plan::script([Fault::CutAfter]).for_operation("EVALSHA");
         assert_eq!(plan.next("INFO"), None);
         assert_eq!(plan.next("EVALSHA"), Some((0, Fault::CutAfter)));
         assert_eq!(plan.next("EVALSHA"), Some((1, Fault::None)));

@@ -78,11 +78,11 @@ pub async fn measure(program: &str) -> Result<()> {
             format!("{name}, alone"),
             row(&gateway, &mut provider, &application).await?,
         );
-        let (load, beside) = tokio::try_join!(
+        let (load, concurrent) = tokio::try_join!(
             looping.open_loop(RATE, DURATION),
             row(&gateway, &mut provider, &application)
         )?;
-        table.push(format!("{name}, beside the loop"), beside);
+        table.push(format!("{name}, beside the loop"), concurrent);
         if load.failed > 0 {
             return Err("the looping tenant's events were not accepted".into());
         }
@@ -97,12 +97,12 @@ async fn row(
     application: &Application,
 ) -> Result<[f64; 5]> {
     let before = gateway.cpu_time()?;
-    let began = Instant::now();
+    let started = Instant::now();
     let [p50, p99, arrival_p50, arrival_p99] =
         application.latencies(provider, RATE, DURATION).await?;
     let cores = gateway
         .cpu_time()?
         .saturating_sub(before)
-        .div_duration_f64(began.elapsed());
+        .div_duration_f64(started.elapsed());
     Ok([p50, p99, arrival_p50, arrival_p99, cores])
 }

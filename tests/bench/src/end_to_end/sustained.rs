@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use super::{Deployment, EVENT_RATE, SECOND, SUPPLY, Server, Work, alternate, half};
+use super::{Deployment, EVENT_RATE, SECOND, SIGNED_EVENTS, Server, Work, alternate, half};
 use crate::ms;
 use crate::open_loop::{Latencies, WARM_UP};
 use crate::program::disk_use;
@@ -29,12 +29,12 @@ fn row(latencies: &Latencies, [memory, disk, delivered]: [f64; 3]) -> [f64; 8] {
 /// Returns the end of each minute, with the memory, the disk use and the number of delivered events at that time.
 async fn sample(
     deployment: &Deployment,
-    began: Instant,
+    started: Instant,
     seconds: u32,
 ) -> Result<Vec<(Instant, [f64; 3])>> {
     let mut samples = Vec::new();
     for minute in 1..=seconds.div_ceil(60) {
-        let end = began + SECOND * seconds.min(minute * 60);
+        let end = started + SECOND * seconds.min(minute * 60);
         tokio::time::sleep_until(end.into()).await;
         // This thread also sends the load, so it must not wait for the disk.
         let directory = deployment.directory.path().to_owned();
@@ -52,7 +52,7 @@ async fn sample(
 #[tokio::main(flavor = "current_thread")]
 pub async fn measure(program: &str, seconds: u32) -> Result<()> {
     let server = Server::Minimal(program);
-    let events = Events::sign(SUPPLY, DISTINCT);
+    let events = Events::sign(SIGNED_EVENTS, DISTINCT);
     let [rounds] = alternate(
         &[("the maximum rate", server, &events, Work::Deliver)],
         3,

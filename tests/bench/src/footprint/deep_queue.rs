@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use tokio::time::sleep;
 
-use super::{RESTARTS, SETTLE};
+use super::{RESTARTS, SETTLE_TIME};
 use crate::ms;
 use crate::program::{HEAD, Program, SOURCE, UNLIMITED, disk_use};
 use crate::provider::{BODY_LENGTH, DISTINCT, Events, Provider};
@@ -26,7 +26,7 @@ pub enum Fill {
 #[tokio::main]
 pub async fn measure(program: &str, depth: u32, fill: Fill) -> Result<()> {
     let text = format!("{HEAD}{RESTARTS}{UNLIMITED}[tenants.t]\n{SOURCE}");
-    let began = Instant::now();
+    let started = Instant::now();
     let (directory, deliveries, message_size) = match fill {
         Fill::Messages => (
             filled(depth, DISTINCT).await?,
@@ -43,9 +43,9 @@ pub async fn measure(program: &str, depth: u32, fill: Fill) -> Result<()> {
     provider
         .closed_loop(CONNECTIONS, Duration::MAX, deliveries)
         .await?;
-    let seconds = began.elapsed().as_secs_f64();
+    let seconds = started.elapsed().as_secs_f64();
     let bytes = disk_use(&directory.path().join("data"));
-    let each = float(bytes) / f64::from(depth);
+    let bytes_per_message = float(bytes) / f64::from(depth);
     let mut table = Table::new(
         "messages",
         [
@@ -61,8 +61,8 @@ pub async fn measure(program: &str, depth: u32, fill: Fill) -> Result<()> {
         [
             seconds,
             mebibytes(bytes),
-            each / float(BODY_LENGTH as u64),
-            each / message_size,
+            bytes_per_message / float(BODY_LENGTH as u64),
+            bytes_per_message / message_size,
             gateway.mebibytes("VmRSS:")?,
         ],
     );
@@ -80,13 +80,13 @@ pub async fn measure(program: &str, depth: u32, fill: Fill) -> Result<()> {
         ],
     );
     for name in ["a clean stop", "a kill"] {
-        let began = Instant::now();
+        let started = Instant::now();
         let gateway = Program::serve(program, directory.path(), &text)?;
-        let ready = ms(began.elapsed());
+        let ready = ms(started.elapsed());
         provider.address = gateway.addresses[0];
         provider.closed_loop(1, Duration::MAX, 1).await?;
-        let accepted = ms(began.elapsed());
-        sleep(SETTLE).await;
+        let accepted = ms(started.elapsed());
+        sleep(SETTLE_TIME).await;
         let [resident, anonymous, peak] =
             ["VmRSS:", "RssAnon:", "VmHWM:"].map(|field| gateway.mebibytes(field));
         table.push(name, [ready, accepted, resident?, anonymous?, peak?]);

@@ -6,7 +6,7 @@ use rustix::process::Signal;
 use tempfile::TempDir;
 use tokio::time::sleep;
 
-use super::{RESTARTS, SETTLE};
+use super::{RESTARTS, SETTLE_TIME};
 use crate::ms;
 use crate::open_loop::{attempt, connect};
 use crate::program::{HEAD, Program, SOURCE, UNLIMITED, github_event};
@@ -45,16 +45,16 @@ async fn start(
     // The first start fills the cache.
     Program::serve(program, directory.path(), &config(1, settings, "old"))?.stop()?;
     let text = config(tenants, settings, "old");
-    let began = Instant::now();
+    let started = Instant::now();
     let gateway = Program::serve(program, directory.path(), &text)?;
-    let ready = ms(began.elapsed());
-    sleep(SETTLE).await;
+    let ready = ms(started.elapsed());
+    sleep(SETTLE_TIME).await;
     let before = gateway.mebibytes("VmRSS:")?;
 
     let changed = directory.path().join("changed");
     std::fs::write(&changed, config(tenants, settings, "gh"))?;
     std::fs::rename(changed, directory.path().join("hookgate.toml"))?;
-    let began = Instant::now();
+    let started = Instant::now();
     gateway.signal(Signal::HUP)?;
     while !attempt(
         &mut connect(gateway.addresses[0]).await?,
@@ -62,13 +62,13 @@ async fn start(
     )
     .await
     {
-        if began.elapsed() > Duration::from_mins(1) {
+        if started.elapsed() > Duration::from_mins(1) {
             return Err("the change was not applied".into());
         }
         sleep(Duration::from_millis(5)).await;
     }
-    let reload = ms(began.elapsed());
-    sleep(SETTLE * 2).await;
+    let reload = ms(started.elapsed());
+    sleep(SETTLE_TIME * 2).await;
     let after = gateway.mebibytes("VmRSS:")?;
     let peak = gateway.mebibytes("VmHWM:")?;
     let (_, page) = hookgate_listeners::client::get(gateway.addresses[1], "/metrics").await?;

@@ -97,7 +97,7 @@ fn records(n: u32, tenants: u32) -> [Record; 2] {
 
 fn time(gateway: &str, config: &Path, command: &str) -> Result<Duration> {
     let run = |_| {
-        let began = Instant::now();
+        let started = Instant::now();
         let output = Command::new(gateway)
             .arg("history")
             .args(command.split(' '))
@@ -105,7 +105,7 @@ fn time(gateway: &str, config: &Path, command: &str) -> Result<Duration> {
             .arg(config)
             .output()?;
         if output.status.success() && String::from_utf8_lossy(&output.stdout).contains("/gh") {
-            Ok(began.elapsed())
+            Ok(started.elapsed())
         } else {
             Err(format!(
                 "`{command}` found nothing: {}",

@@ -76,7 +76,7 @@ pub async fn send_all(
             break;
         }
         tokio::time::sleep(PAUSE).await;
-        let began = Instant::now();
+        let started = Instant::now();
         let running: JoinSet<_> = burst
             .into_iter()
             .map(|parts| send(address, parts))
@@ -86,7 +86,7 @@ pub async fn send_all(
                 .statuses
                 .push(status.unwrap_or_else(|error| error.to_string()));
         }
-        results.periods.push(began..Instant::now());
+        results.periods.push(started..Instant::now());
     }
     results
 }

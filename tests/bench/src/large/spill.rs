@@ -27,14 +27,14 @@ pub async fn rates(start: &dyn Fn(&str) -> Result<Program>) -> Result<()> {
     let gateway = start("")?;
     let drained = async || gateway.metric("hookgate_spill_drained_total").await;
     let remaining = u64::from(EVENTS - 1).saturating_sub(drained().await?);
-    let began = Instant::now();
+    let started = Instant::now();
     while drained().await? < u64::from(EVENTS - 1) {
-        if began.elapsed() > DRAIN_TIMEOUT {
+        if started.elapsed() > DRAIN_TIMEOUT {
             return Err("the spill was not drained".into());
         }
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
-    print_row("drained", u32::try_from(remaining)?, began.elapsed());
+    print_row("drained", u32::try_from(remaining)?, started.elapsed());
     Ok(())
 }
 
@@ -47,7 +47,7 @@ fn print_row(name: &str, events: u32, elapsed: Duration) {
 
 /// Sends the events, numbered from `first` within each key, and returns the elapsed time.
 async fn send(gateway: &Program, first: u32) -> Result<Duration> {
-    let began = Instant::now();
+    let started = Instant::now();
     let mut senders = JoinSet::new();
     for key in 0..KEYS {
         let mut connection = connect(gateway.addresses[0]).await?;
@@ -63,6 +63,6 @@ async fn send(gateway: &Program, first: u32) -> Result<Duration> {
     if senders.join_all().await.contains(&false) {
         Err("an event was rejected".into())
     } else {
-        Ok(began.elapsed())
+        Ok(started.elapsed())
     }
 }

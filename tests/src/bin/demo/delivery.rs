@@ -66,7 +66,7 @@ pub async fn show(
             .iter()
             .all(|part| timeline.contains(part)),
     );
-    Ok(Count::of(&shop.effects(), &accepted_events))
+    Ok(Count::from_effects(&shop.effects(), &accepted_events))
 }
 
 /// Rejects an order whose total is not a number. This simulates the shop's bug before it is fixed.
@@ -101,10 +101,10 @@ async fn kill_while_delivering(
     ));
     let second = site::start(directory).await?;
     until_drained(&second).await?;
-    let again = shop.calls() - shop.effects().len();
+    let repeated_calls = shop.calls() - shop.effects().len();
     report.check(
-        &format!("the new process repeated requests ({again}), and the shop recognized each by its Idempotency-Key"),
-        again > 0,
+        &format!("the new process repeated requests ({repeated_calls}), and the shop recognized each by its Idempotency-Key"),
+        repeated_calls > 0,
     );
     Ok(second)
 }
@@ -135,7 +135,7 @@ async fn check_parking(
         ),
         is_parked,
     );
-    let count = Count::of(&shop.effects(), &due);
+    let count = Count::from_effects(&shop.effects(), &due);
     report.check(
         &format!(
             "the other {} ordering keys were not blocked: {} events processed so far",

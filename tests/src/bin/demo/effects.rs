@@ -10,7 +10,7 @@ pub type Keys = BTreeMap<String, Vec<String>>;
 pub struct Count {
     pub effects: usize,
     pub lost: usize,
-    pub doubled: usize,
+    pub duplicated: usize,
     /// The number of events that were processed after a later event of the same key.
     pub out_of_order: usize,
     /// The number of processed events that were never acknowledged, such as a forged one.
@@ -18,7 +18,7 @@ pub struct Count {
 }
 
 impl Count {
-    pub fn of(effects: &[String], accepted_events: &Keys) -> Self {
+    pub fn from_effects(effects: &[String], accepted_events: &Keys) -> Self {
         let mut positions = HashMap::new();
         for (key, events) in accepted_events {
             positions.extend(
@@ -32,12 +32,12 @@ impl Count {
             effects: effects.len(),
             ..Self::default()
         };
-        let mut had = HashSet::new();
+        let mut seen = HashSet::new();
         let mut latest = HashMap::new();
         for effect in effects {
             match positions.get(effect) {
                 None => count.unexpected += 1,
-                Some(_) if !had.insert(effect) => count.doubled += 1,
+                Some(_) if !seen.insert(effect) => count.duplicated += 1,
                 Some(&(key, position)) => {
                     let latest = latest.entry(key).or_insert(position);
                     count.out_of_order += usize::from(position < *latest);
@@ -45,14 +45,14 @@ impl Count {
                 }
             }
         }
-        count.lost = positions.len() - had.len();
+        count.lost = positions.len() - seen.len();
         count
     }
 
     /// Adds the errors that occurred before the queue: any difference between the number of queued events and
     /// `accepted`, the number of events that got a 2xx.
-    pub fn against(mut self, accepted: usize) -> Self {
-        let queued = self.effects + self.lost - self.doubled - self.unexpected;
+    pub fn with_accepted(mut self, accepted: usize) -> Self {
+        let queued = self.effects + self.lost - self.duplicated - self.unexpected;
         self.lost += accepted.saturating_sub(queued);
         self.unexpected += queued.saturating_sub(accepted);
         self
@@ -60,7 +60,7 @@ impl Count {
 
     /// Returns whether every event was processed exactly once and in order, and nothing else was processed.
     pub fn is_exact(&self) -> bool {
-        self.lost + self.doubled + self.out_of_order + self.unexpected == 0
+        self.lost + self.duplicated + self.out_of_order + self.unexpected == 0
     }
 }
 
@@ -73,7 +73,7 @@ impl fmt::Display for Count {
         write!(
             out,
             "{} lost, {} duplicated, {} out of order, {} never accepted",
-            self.lost, self.doubled, self.out_of_order, self.unexpected
+            self.lost, self.duplicated, self.out_of_order, self.unexpected
         )
     }
 }
@@ -90,7 +90,7 @@ mod tests {
         };
         let accepted_events =
             Keys::from([("a".into(), list("a1 a2 a3")), ("b".into(), list("b1"))]);
-        Count::of(&list(effects), &accepted_events).to_string()
+        Count::from_effects(&list(effects), &accepted_events).to_string()
     }
 
     #[test]

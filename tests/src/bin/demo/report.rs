@@ -43,7 +43,7 @@ impl Report {
     /// Returns the summary line. The line is returned as an error if an acknowledged event was not processed exactly
     /// once or any other check failed.
     pub fn close(&self, count: Count) -> Result<String, Failure> {
-        let count = count.against(self.accepted_events);
+        let count = count.with_accepted(self.accepted_events);
         let line = format!(
             "{} webhooks sent, {} events accepted, {count}.",
             self.deliveries, self.accepted_events

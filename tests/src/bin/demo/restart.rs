@@ -88,11 +88,11 @@ async fn provide(
             let address = *ingress.borrow();
             let response = Connection::to(address).deliver(&delivery).await;
             let is_success = response.is_ok_and(|response| response.is_success());
-            progress.send_modify(|so_far| {
+            progress.send_modify(|counts| {
                 if is_success {
-                    so_far.accepted_events += 1;
+                    counts.accepted_events += 1;
                 } else {
-                    so_far.retries += 1;
+                    counts.retries += 1;
                 }
             });
             Ok(is_success)

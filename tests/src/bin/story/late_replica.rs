@@ -40,7 +40,7 @@ pub async fn run_scenario() -> Result<[String; 4], Failure> {
     // The standby inherits these settings. Autovacuum is off because its commits would also delay the replica.
     let primary = Postgres::start("recovery_min_apply_delay = 2s\nautovacuum = off", &[])?;
     let users = "CREATE TABLE users AS SELECT 'the old name' AS name";
-    primary.connect("postgres").await?.ask(users).await;
+    primary.connect("postgres").await?.query(users).await;
     let replica = primary.standby()?;
     let short_wait = replicas(&primary, &replica, Duration::from_millis(200)).await?;
     let long_wait = replicas(&primary, &replica, Duration::from_secs(3)).await?;
@@ -88,7 +88,7 @@ async fn replicas(
 }
 
 async fn read(replicas: &Replicas<Pool>, token: Option<Token>) -> Result<String, Failure> {
-    let begun = Instant::now();
+    let started = Instant::now();
     let route = replicas.read(token).await?;
     let client = route.pool().get().await?;
     let row = client.query_one("SELECT name FROM users", &[]).await?;
@@ -96,6 +96,6 @@ async fn read(replicas: &Replicas<Pool>, token: Option<Token>) -> Result<String,
     let server = route.server();
     Ok(format!(
         "{name}, from the {server} ({} ms)",
-        begun.elapsed().as_millis()
+        started.elapsed().as_millis()
     ))
 }

@@ -62,7 +62,7 @@ async fn run() -> Result<(), Failure> {
 }
 
 async fn story(directory: &Path) -> Result<(), Failure> {
-    let begun = Instant::now();
+    let started = Instant::now();
     let mut table = Table::default();
     print_line(HEAD);
     let stage = Environment::new(directory)?;
@@ -80,11 +80,11 @@ async fn story(directory: &Path) -> Result<(), Failure> {
     print_line(&table.add(&late_replica::ROW, late_replica::run_scenario().await?));
 
     let sql = stage.postgres.database().await?;
-    let version = sql.ask("SELECT split_part(version(), ' ', 2)").await;
+    let version = sql.query("SELECT split_part(version(), ' ', 2)").await;
     print_line(&format!(
         "\n{}. This run took {} s, with PostgreSQL {version} on {} cores.",
         table.close()?,
-        begun.elapsed().as_secs(),
+        started.elapsed().as_secs(),
         std::thread::available_parallelism()?
     ));
     Ok(())

@@ -49,7 +49,7 @@ pub struct Queue {
 }
 
 impl Queue {
-    pub fn of(site: &Instance) -> Self {
+    pub fn for_site(site: &Instance) -> Self {
         let config = Config::builder()
             .behavior_version_latest()
             .region(Region::new("us-east-1"))

@@ -74,7 +74,7 @@ impl Orders {
         let sql = stage.postgres.database().await?;
         let table = "CREATE TABLE orders (id text PRIMARY KEY, state text, version bigint);
             INSERT INTO orders VALUES ('o1', 'Created', 1), ('o2', 'Created', 1)";
-        sql.ask(table).await;
+        sql.query(table).await;
         Ok(Arc::new(Self {
             sql,
             times: Mutex::default(),
@@ -121,11 +121,11 @@ impl Orders {
     /// Returns the orders' states, and the time from the start of the first handler to the end of the last.
     async fn result(&self) -> String {
         let states = "SELECT string_agg(format('%s %s v%s', id, state, version), ', ' ORDER BY id) FROM orders";
-        let states = self.sql.ask(states).await;
+        let states = self.sql.query(states).await;
         let times = self.times.lock().await;
         let span = times.first().zip(times.last());
-        let took = span.map_or(0, |(first, last)| (*last - *first).as_millis());
-        format!("{states} ({took} ms)")
+        let elapsed = span.map_or(0, |(first, last)| (*last - *first).as_millis());
+        format!("{states} ({elapsed} ms)")
     }
 }
 
@@ -153,7 +153,7 @@ async fn filled(stage: &Environment, name: &str) -> Result<Instance, Failure> {
 async fn naive(stage: &Environment, name: &str, concurrency: usize) -> Result<String, Failure> {
     let site = filled(stage, name).await?;
     let orders = Orders::new(stage).await?;
-    for messages in Queue::of(&site).batch().await?.chunks(concurrency) {
+    for messages in Queue::for_site(&site).batch().await?.chunks(concurrency) {
         let mut handlers = JoinSet::new();
         for message in messages {
             handlers.spawn(Arc::clone(&orders).apply(serde_json::from_slice(body(message))?));

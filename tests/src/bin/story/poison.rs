@@ -107,7 +107,7 @@ pub async fn run_scenario(stage: &Environment) -> Result<[String; 4], Failure> {
 async fn naive(stage: &Environment) -> Result<String, Failure> {
     let site = stage.site("partition").await?;
     let rejections = AtomicUsize::new(0);
-    let queue = Queue::of(&site);
+    let queue = Queue::for_site(&site);
     let consumer = async {
         loop {
             for message in queue.batch().await? {

@@ -100,8 +100,8 @@ async fn deliver(to: SocketAddr) -> Result<String, Failure> {
         if read.ok().transpose()?.is_none() {
             timed_out.push(stream);
         } else if (200..300).contains(&raw::RawResponse::parse(&response)?.status) {
-            let took = sent.elapsed().as_millis();
-            result = format!("{} ({took} ms)", counted(attempt, "attempt"));
+            let elapsed = sent.elapsed().as_millis();
+            result = format!("{} ({elapsed} ms)", counted(attempt, "attempt"));
             break;
         }
     }

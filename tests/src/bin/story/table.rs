@@ -74,7 +74,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn another_figure_passes_and_another_outcome_fails_the_story() {
+    fn a_different_number_passes_but_a_different_outcome_fails_the_story() {
         let row = Row {
             title: "Title",
             setting: "Setting.",

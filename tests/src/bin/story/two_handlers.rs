@@ -34,7 +34,7 @@ pub const ROW: Row<3> = Row {
     ],
 };
 
-const BETWEEN: Duration = Duration::from_millis(30);
+const READ_WRITE_GAP: Duration = Duration::from_millis(30);
 const WALLET: &str = "CREATE TABLE wallet AS SELECT 0 AS balance";
 const CREDIT: &str = "UPDATE wallet SET balance = balance + 100";
 
@@ -51,22 +51,22 @@ pub async fn run_scenario(stage: &Environment) -> Result<[String; 3], Failure> {
 
 async fn naive(stage: &Environment, key: &str) -> Result<String, Failure> {
     let sql = stage.postgres.database().await?;
-    sql.ask(&format!("{WALLET}; CREATE TABLE processed (id text {key})"))
+    sql.query(&format!("{WALLET}; CREATE TABLE processed (id text {key})"))
         .await;
     // The barrier makes both handlers read before either writes, however slow the machine is.
     let both = Barrier::new(2);
     let handler = async || {
-        let own = stage.postgres.connect(&sql.name).await?;
-        let seen = own
-            .ask("BEGIN; SELECT id FROM processed WHERE id = 'paid-1'")
+        let connection = stage.postgres.connect(&sql.name).await?;
+        let seen = connection
+            .query("BEGIN; SELECT id FROM processed WHERE id = 'paid-1'")
             .await;
         both.wait().await;
         if !seen.is_empty() {
             return Ok::<_, Failure>("skipped".to_owned());
         }
-        sleep(BETWEEN).await;
+        sleep(READ_WRITE_GAP).await;
         let write = format!("{CREDIT}; INSERT INTO processed VALUES ('paid-1'); COMMIT");
-        match own.client.batch_execute(&write).await {
+        match connection.client.batch_execute(&write).await {
             Ok(()) => Ok("applied".to_owned()),
             Err(error) => match error.code() {
                 Some(state) => Ok(format!("error {}", state.code())),
@@ -81,7 +81,7 @@ async fn naive(stage: &Environment, key: &str) -> Result<String, Failure> {
 
 async fn correct(stage: &Environment) -> Result<String, Failure> {
     let sql = stage.postgres.database().await?;
-    sql.ask(WALLET).await;
+    sql.query(WALLET).await;
     let database = DatabaseSettings::from_url(&sql.url)?;
     database.migrate().await?;
     let consume = async |site: &Instance| {
@@ -99,7 +99,7 @@ async fn correct(stage: &Environment) -> Result<String, Failure> {
 
     let table = "hookgate.processed_events";
     let skips = sql
-        .ask(&format!("SELECT coalesce(sum(repeats), 0) FROM {table}"))
+        .query(&format!("SELECT coalesce(sum(repeats), 0) FROM {table}"))
         .await;
     let ends = [
         ["applied"].repeat(CALLS.load(Relaxed)),
@@ -114,15 +114,15 @@ async fn credit(transaction: &Transaction<'_>) -> Result<(), hookgate_consumer::
     CALLS.fetch_add(1, Relaxed);
     let waiting = "SELECT FROM pg_locks WHERE locktype = 'transactionid' AND NOT granted";
     while transaction.query(waiting, &[]).await?.is_empty() && CALLS.load(Relaxed) < 2 {
-        sleep(BETWEEN).await;
+        sleep(READ_WRITE_GAP).await;
     }
-    sleep(BETWEEN).await;
+    sleep(READ_WRITE_GAP).await;
     Ok(transaction.batch_execute(CREDIT).await?)
 }
 
 async fn result(sql: &Sql, ends: &str, table: &str) -> Result<String, Failure> {
-    let balance = sql.ask("SELECT balance FROM wallet").await;
-    let rows = sql.ask(&format!("SELECT count(*) FROM {table}")).await;
+    let balance = sql.query("SELECT balance FROM wallet").await;
+    let rows = sql.query(&format!("SELECT count(*) FROM {table}")).await;
     Ok(format!(
         "{ends}; balance {balance}; {}",
         counted(rows.parse()?, "row")

@@ -119,7 +119,9 @@ impl Deployment {
         let gateway = Gateway::serve(directory.path(), &SECRETS).await;
         let ledger = Destination::default();
         let mailer = Destination::default();
-        let address = async |of: &Destination| of.listen().await.expect("a port").to_string();
+        let address = async |destination: &Destination| {
+            destination.listen().await.expect("a port").to_string()
+        };
         configure(
             fixtures.join("worker.toml"),
             &[

@@ -244,7 +244,7 @@ async fn a_migration_without_space_keeps_the_old_file_and_succeeds_once_there_is
     const COUNT: u64 = 10_000;
     const DISK_KIB: usize = 32 << 10;
     /// Enough bytes to open the old database, but not to copy its messages.
-    const FREE: u64 = 192 << 10;
+    const FREE_BYTES: u64 = 192 << 10;
     let (_directory, release) = first_release();
     let Some(disk) = Tmpfs::mount(release.join("data"), DISK_KIB).await else {
         eprintln!("skipped, because mounting is not permitted");
@@ -254,7 +254,8 @@ async fn a_migration_without_space_keeps_the_old_file_and_succeeds_once_there_is
     let other = disk.path().join("other");
     assert!(fs::write(&other, vec![1; DISK_KIB << 10]).is_err());
     let file = fs::File::options().write(true).open(&other).unwrap();
-    file.set_len(file.metadata().unwrap().len() - FREE).unwrap();
+    file.set_len(file.metadata().unwrap().len() - FREE_BYTES)
+        .unwrap();
 
     let Err(StartError::Exited { status, stderr }) = Gateway::start(&release, &[]).await else {
         panic!("the gateway did not exit");

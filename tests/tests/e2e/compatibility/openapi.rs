@@ -34,7 +34,7 @@ struct Contract {
 }
 
 impl Contract {
-    fn of(document: &Value) -> Self {
+    fn from_document(document: &Value) -> Self {
         let mut contract = Self::default();
         contract.add(document, "", &document["paths"]);
         contract
@@ -82,7 +82,7 @@ impl Contract {
 }
 
 pub fn breaking_changes(released: &Value, current: &Value) -> Vec<String> {
-    let [released, current] = [released, current].map(Contract::of);
+    let [released, current] = [released, current].map(Contract::from_document);
     let removed = released
         .guarantees
         .difference(&current.guarantees)

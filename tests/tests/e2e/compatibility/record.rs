@@ -25,7 +25,7 @@ async fn record(release: &str, store: ParkingStore) {
     let deployment = Deployment::start(release, store).await;
     if store == ParkingStore::Postgres {
         deployment.run("migrate", 0).await;
-        deployment.remote.database().ask(APPLICATION).await;
+        deployment.remote.database().query(APPLICATION).await;
     }
     let mut responses = Map::new();
     let mut send = async |ids: &[&str]| {
@@ -47,7 +47,7 @@ async fn record(release: &str, store: ParkingStore) {
     let drop = "parked drop --key acme.orders.dropped --who operator --reason unwanted";
     deployment.run(drop, 0).await;
     if store == ParkingStore::File {
-        let surface = surface::of_build(&deployment.gateway, &worker).await;
+        let surface = surface::current_surface(&deployment.gateway, &worker).await;
         write_json(
             &release_directory(release).join("surface.json"),
             &json!(surface),

@@ -83,7 +83,7 @@ impl RemoteStore {
             }
             Self::Postgres(database) => {
                 let dump = fs::read_to_string(fixtures.join("dump.sql")).expect("a dump");
-                database.ask(&dump).await;
+                database.query(&dump).await;
             }
         }
     }

@@ -62,7 +62,7 @@ pub async fn metrics(gateway: &Gateway, worker: &Worker) -> BTreeSet<String> {
 }
 
 /// Returns one line for each name that this build offers.
-pub async fn of_build(gateway: &Gateway, worker: &Worker) -> BTreeSet<String> {
+pub async fn current_surface(gateway: &Gateway, worker: &Worker) -> BTreeSet<String> {
     let mut names = BTreeSet::from_iter(commands_and_flags().await);
     names.extend(metrics(gateway, worker).await);
     let providers = output("hookgate providers").await;

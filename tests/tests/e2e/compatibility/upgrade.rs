@@ -15,7 +15,7 @@ const RELEASES: [&str; 2] = ["af32e6d", "75e5b73"];
 
 /// Returns whether `now` contains everything in `before`. Objects may gain members, and the order of message attributes
 /// is ignored.
-fn keeps(now: &Value, before: &Value) -> bool {
+fn preserves(now: &Value, before: &Value) -> bool {
     match (now, before) {
         (Value::Object(now), Value::Object(before)) => {
             before.iter().all(
@@ -23,12 +23,12 @@ fn keeps(now: &Value, before: &Value) -> bool {
                     ("attributes", Some(Value::Array(now)), Value::Array(before)) => {
                         before.iter().all(|attribute| now.contains(attribute))
                     }
-                    (_, now, _) => now.is_some_and(|now| keeps(now, before)),
+                    (_, now, _) => now.is_some_and(|now| preserves(now, before)),
                 },
             )
         }
         (Value::Array(now), Value::Array(before)) => {
-            now.len() == before.len() && now.iter().zip(before).all(|(a, b)| keeps(a, b))
+            now.len() == before.len() && now.iter().zip(before).all(|(a, b)| preserves(a, b))
         }
         _ => now == before,
     }
@@ -36,7 +36,7 @@ fn keeps(now: &Value, before: &Value) -> bool {
 
 #[track_caller]
 pub fn assert_keeps(now: &Value, before: &Value) {
-    assert!(keeps(now, before), "now: {now:#}\nbefore: {before:#}");
+    assert!(preserves(now, before), "now: {now:#}\nbefore: {before:#}");
 }
 
 /// Checks that a destination receives exactly these events, in the order of each key. `ids` is sorted by key.
@@ -125,7 +125,7 @@ async fn a_queue_and_a_postgres_database_are_taken_over_intact_and_each_event_ha
             let found = deployment
                 .remote
                 .database()
-                .ask(&format!("{ids} ORDER BY 1"))
+                .query(&format!("{ids} ORDER BY 1"))
                 .await;
             assert_eq!(found.replace('\n', " "), ALL, "{release}: {ids}");
         }
@@ -149,7 +149,7 @@ async fn every_released_command_flag_metric_and_provider_still_exists() {
                 until(name, || async { metrics().await.contains(name) }).await;
             }
         }
-        let now = surface::of_build(&deployment.gateway, &worker).await;
+        let now = surface::current_surface(&deployment.gateway, &worker).await;
         let gone: Vec<_> = released.difference(&now).collect();
         assert!(gone.is_empty(), "{release} had {gone:#?}");
     }

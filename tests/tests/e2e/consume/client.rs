@@ -74,7 +74,9 @@ impl Consumer {
         let done = batch.set_entries(Some(entries.collect())).send().await?;
         assert_eq!(done.successful.len() + done.failed.len(), messages.len());
         let failed = done.failed.iter();
-        Ok(failed.map(|of| format!("{} {}", of.id, of.code)).collect())
+        Ok(failed
+            .map(|failure| format!("{} {}", failure.id, failure.code))
+            .collect())
     }
 
     pub async fn hide(&self, message: &Message, seconds: i32) -> Result<(), Error> {
@@ -157,7 +159,7 @@ pub fn ids(messages: &[Message]) -> Vec<&str> {
     let all = messages
         .iter()
         .map(|message| message.message_attributes().expect("attributes"));
-    all.map(|of| of["ce-id"].string_value().expect("text"))
+    all.map(|attributes| attributes["ce-id"].string_value().expect("text"))
         .collect()
 }
 

@@ -49,7 +49,7 @@ contract! {
     an_expired_receipt_is_rejected but "deletes by an expired receipt handle",
     a_superseded_receipt_is_rejected,
     a_delete_may_be_repeated but "refuses a second delete",
-    a_long_poll_waits_its_time,
+    a_long_poll_waits_for_its_full_duration,
     a_long_poll_ends_with_a_new_message_or_a_freed_group,
     a_repeated_attempt_gets_the_same_receipts but "has no ReceiveRequestAttemptId",
     entries_of_a_batch_fail_one_by_one,
@@ -68,9 +68,9 @@ fn assert_known_deviations(passed: bool, deviations: &[&str]) {
         deviations.is_empty(),
         "the emulator is listed as wrong in: {deviations:?}"
     );
-    for how in deviations {
+    for deviation in deviations {
         // Write to stderr directly, because the output of `eprintln!` is shown only when a test fails.
-        let _ = writeln!(std::io::stderr(), "unlike AWS, the emulator {how}");
+        let _ = writeln!(std::io::stderr(), "unlike AWS, the emulator {deviation}");
     }
 }
 
@@ -151,14 +151,14 @@ async fn eight_consumers_get_each_message_once_and_in_order(gateway: &QueueSite,
 
 async fn a_message_is_redelivered_when_its_visibility_ends(gateway: &QueueSite, queue: &Consumer) {
     gateway.accept(&["a1", "a2"]).await;
-    let began = Instant::now();
+    let started = Instant::now();
     let first = messages(queue.receiving(1).visibility_timeout(1)).await;
-    let again = queue.wait().await;
-    assert!((990..15_000).contains(&began.elapsed().as_millis()));
-    assert_eq!(ids(&again), ["a1", "a2"]);
-    assert_eq!(system(&again[0], "ApproximateReceiveCount"), "2");
-    assert_eq!(again[0].message_id, first[0].message_id);
-    assert_ne!(again[0].receipt_handle, first[0].receipt_handle);
+    let redelivered = queue.wait().await;
+    assert!((990..15_000).contains(&started.elapsed().as_millis()));
+    assert_eq!(ids(&redelivered), ["a1", "a2"]);
+    assert_eq!(system(&redelivered[0], "ApproximateReceiveCount"), "2");
+    assert_eq!(redelivered[0].message_id, first[0].message_id);
+    assert_ne!(redelivered[0].receipt_handle, first[0].receipt_handle);
 }
 
 async fn an_extended_visibility_outlasts_the_first(gateway: &QueueSite, queue: &Consumer) {
@@ -220,17 +220,17 @@ async fn a_delete_may_be_repeated(gateway: &QueueSite, queue: &Consumer) {
     );
 }
 
-async fn a_long_poll_waits_its_time(_: &QueueSite, queue: &Consumer) {
-    let began = Instant::now();
+async fn a_long_poll_waits_for_its_full_duration(_: &QueueSite, queue: &Consumer) {
+    let started = Instant::now();
     assert_eq!(messages(queue.receiving(1).wait_time_seconds(1)).await, []);
-    assert!((990..15_000).contains(&began.elapsed().as_millis()));
+    assert!((990..15_000).contains(&started.elapsed().as_millis()));
 }
 
 async fn a_long_poll_ends_with_a_new_message_or_a_freed_group(
     gateway: &QueueSite,
     queue: &Consumer,
 ) {
-    let began = Instant::now();
+    let started = Instant::now();
     let soon = || tokio::time::sleep(Duration::from_millis(200));
     let (first, ()) = tokio::join!(queue.wait(), async {
         soon().await;
@@ -242,7 +242,7 @@ async fn a_long_poll_ends_with_a_new_message_or_a_freed_group(
         assert_eq!(code(queue.delete(&first[0]).await), "ok");
     });
     assert_eq!([ids(&first), ids(&second)], [["a1"], ["a2"]]);
-    assert!(began.elapsed() < Duration::from_secs(15));
+    assert!(started.elapsed() < Duration::from_secs(15));
 }
 
 async fn a_repeated_attempt_gets_the_same_receipts(gateway: &QueueSite, queue: &Consumer) {
@@ -260,16 +260,16 @@ async fn entries_of_a_batch_fail_one_by_one(gateway: &QueueSite, queue: &Consume
     let failed = queue.delete_all(&batch).await.expect("a response");
     assert_eq!(failed, ["1 ReceiptHandleIsInvalid"]);
 
-    let mut back = queue
+    let mut returned = queue
         .sqs
         .change_message_visibility_batch()
         .queue_url(&queue.url);
     for (id, message) in [("bad", &forged_message()), ("good", &received[2])] {
         let entry = ChangeMessageVisibilityBatchRequestEntry::builder().id(id);
         let entry = entry.receipt_handle(receipt(message)).visibility_timeout(0);
-        back = back.entries(entry.build().expect("an entry"));
+        returned = returned.entries(entry.build().expect("an entry"));
     }
-    let done = back.send().await.expect("a response");
+    let done = returned.send().await.expect("a response");
     assert_eq!(
         (done.failed[0].id(), done.failed[0].sender_fault),
         ("bad", true)

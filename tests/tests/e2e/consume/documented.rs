@@ -102,9 +102,9 @@ async fn the_consumer_on_the_library_handles_each_order_once() {
 /// Copies the TypeScript consumer next to the installed `node_modules`, so that Node finds its packages.
 pub fn typescript(name: &str) -> (PathBuf, String) {
     let packages = installed("node/node_modules");
-    let beside = packages.with_file_name(name);
-    std::fs::copy(TYPESCRIPT, &beside).expect("a copy");
-    (packages, beside.display().to_string())
+    let sibling_path = packages.with_file_name(name);
+    std::fs::copy(TYPESCRIPT, &sibling_path).expect("a copy");
+    (packages, sibling_path.display().to_string())
 }
 
 #[tokio::test]

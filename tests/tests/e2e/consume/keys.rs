@@ -20,11 +20,11 @@ fn exported(lines: &str) -> BTreeMap<&str, &str> {
 
 /// Calls the queue with the credentials that the shell lines `lines` export, and returns the result.
 async fn receive_result(gateway: &QueueSite, lines: &str) -> String {
-    let of = exported(lines);
+    let exports = exported(lines);
     let consumer = Consumer::new(
         gateway.queue(),
-        of["AWS_ACCESS_KEY_ID"],
-        of["AWS_SECRET_ACCESS_KEY"],
+        exports["AWS_ACCESS_KEY_ID"],
+        exports["AWS_SECRET_ACCESS_KEY"],
     );
     code(consumer.receiving(1).send().await)
 }
@@ -83,7 +83,8 @@ async fn keys_are_made_replaced_and_revoked_without_a_restart() {
 
 #[tokio::test]
 async fn the_output_names_the_listener_and_the_remaining_steps() {
-    let elsewhere = "[queue.listen]\naddress = \"0.0.0.0:7\"\naccess_keys.a = \"env:KEY_OF_A\"\n";
+    let public_listener =
+        "[queue.listen]\naddress = \"0.0.0.0:7\"\naccess_keys.a = \"env:KEY_OF_A\"\n";
     for (config, endpoint, message) in [
         (
             "",
@@ -91,27 +92,27 @@ async fn the_output_names_the_listener_and_the_remaining_steps() {
             "Add this under [queue.listen] in hookgate.toml, and restart",
         ),
         (
-            elsewhere,
+            public_listener,
             "http://127.0.0.1:7",
             "Start the gateway with KEY_OF_A=",
         ),
     ] {
         let (_, lines, output) = hookgate(&configured(config), "queue keys new").await;
-        let of = exported(&lines);
-        assert_eq!(of["AWS_ENDPOINT_URL_SQS"], endpoint);
+        let exports = exported(&lines);
+        assert_eq!(exports["AWS_ENDPOINT_URL_SQS"], endpoint);
         assert_eq!(
-            of["QUEUE_URL"],
+            exports["QUEUE_URL"],
             format!("{endpoint}/000000000000/events.fifo")
         );
         assert!(
-            output.contains(message) && !output.contains(of["AWS_SECRET_ACCESS_KEY"]),
+            output.contains(message) && !output.contains(exports["AWS_SECRET_ACCESS_KEY"]),
             "{output}"
         );
     }
 }
 
 #[tokio::test]
-async fn no_key_is_made_that_could_not_work() {
+async fn an_unusable_key_is_never_created() {
     for (config, id, expected, message) in [
         ("", "../a", 2, "letters, digits"),
         (
@@ -137,7 +138,7 @@ async fn no_key_is_made_that_could_not_work() {
 }
 
 #[tokio::test]
-async fn a_secret_that_is_not_text_is_named_and_rejects_no_start() {
+async fn a_non_text_secret_is_reported_and_does_not_prevent_startup() {
     let directory = configured(&format!("[queue.listen]\n{FIRST}\n"));
     std::fs::write(directory.path().join("first.key"), [0xff; 32]).expect("a file");
     let (exit, output, _) = hookgate(&directory, "check").await;

@@ -10,7 +10,7 @@ use super::{LISTEN, QueueSite, configured, hookgate};
 use crate::compatibility::migration::old_directory;
 
 const MARKS: &str = "[queue.pressure]\nhigh_water = 3\nlow_water = 2\npoll = \"50ms\"\n";
-const VISIBLE: &str = "hookgate_queue_depth{state=\"visible\"}";
+const VISIBLE_DEPTH_METRIC: &str = "hookgate_queue_depth{state=\"visible\"}";
 const IN_FLIGHT: &str = "hookgate_queue_depth{state=\"in-flight\"}";
 
 /// Delivers new events until one gets 429.
@@ -35,7 +35,7 @@ async fn fill(gateway: &QueueSite) {
 async fn water_marks_apply_from_the_first_consumer_on() {
     let gateway = QueueSite::start(MARKS).await;
     gateway.accept(&["a1", "a2", "a3", "a4"]).await;
-    gateway.gateway.until_metric(VISIBLE, 4).await;
+    gateway.gateway.until_metric(VISIBLE_DEPTH_METRIC, 4).await;
     gateway.accept(&["a5"]).await;
     assert_eq!(
         gateway.gateway.readiness().await["queue"]["limits"],
@@ -73,7 +73,11 @@ async fn metrics_readyz_and_the_list_report_depth_age_and_messages_in_flight() {
     let queue = gateway.consumer();
     assert_eq!(code(queue.hide(&queue.receive(1).await[0], 0).await), "ok");
     queue.receive(2).await;
-    for (metric, value) in [(VISIBLE, 3), (IN_FLIGHT, 2), ("hookgate_dead_letters", 1)] {
+    for (metric, value) in [
+        (VISIBLE_DEPTH_METRIC, 3),
+        (IN_FLIGHT, 2),
+        ("hookgate_dead_letters", 1),
+    ] {
         gateway.gateway.until_metric(metric, value).await;
     }
     let oldest = "hookgate_oldest_message_seconds{queue=\"events.fifo\"}";
@@ -156,7 +160,10 @@ async fn assert_old_messages_are_kept(count: u32) {
     );
 
     let gateway = QueueSite::serve(directory, &[]).await;
-    gateway.gateway.until_metric(VISIBLE, count.into()).await;
+    gateway
+        .gateway
+        .until_metric(VISIBLE_DEPTH_METRIC, count.into())
+        .await;
     gateway.accept(&["a1"]).await;
     assert_eq!(gateway.consumer().receive(10).await.len(), 10);
     gateway.gateway.until_metric(IN_FLIGHT, 10).await;

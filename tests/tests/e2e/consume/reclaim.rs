@@ -15,7 +15,7 @@ use super::{QueueSite, hookgate};
 const CONFIG: &str = "[queue.pressure]\npoll = \"50ms\"\n[queue.embedded]\nmax_receives = 1\n";
 
 /// The messages that are never deleted: a dead letter, one in flight, and two that wait.
-const KEPT: [&str; 4] = ["d1", "f1", "w1", "w2"];
+const RETAINED_IDS: [&str; 4] = ["d1", "f1", "w1", "w2"];
 
 /// Ten bodies of this size are worth freeing, and their segment takes two steps to relocate.
 const LARGE_BODY: usize = 160_000;
@@ -27,16 +27,16 @@ struct SegmentContents {
     note: String,
     in_flight: Message,
     /// The other messages of the event queue, as the admin listener lists them.
-    kept: Vec<Value>,
+    retained: Vec<Value>,
 }
 
 impl SegmentContents {
     async fn create() -> (QueueSite, Self) {
         let gateway = QueueSite::start(CONFIG).await;
         let queue = gateway.consumer();
-        gateway.accept(&KEPT[..1]).await;
+        gateway.accept(&RETAINED_IDS[..1]).await;
         assert_eq!(code(queue.hide(&queue.receive(1).await[0], 0).await), "ok");
-        gateway.accept(&KEPT[1..2]).await;
+        gateway.accept(&RETAINED_IDS[1..2]).await;
         let mut received = queue.receive(10).await;
         assert_eq!(ids(&received), ["f1"]);
         let note: String = repeat_with(fastrand::alphanumeric)
@@ -52,7 +52,7 @@ impl SegmentContents {
         }
         let large = queue.receive(10).await;
         assert_eq!(large.len(), 10);
-        gateway.accept(&KEPT[2..]).await;
+        gateway.accept(&RETAINED_IDS[2..]).await;
         let mut kept = gateway.gateway.queued().await;
         kept.retain(|event| event["group_id"] != "acme.orders.z");
         assert_eq!(kept.len(), 3);
@@ -60,13 +60,13 @@ impl SegmentContents {
             large,
             note,
             in_flight: received.remove(0),
-            kept,
+            retained: kept,
         };
         (gateway, contents)
     }
 
     async fn assert_messages(&self, gateway: &QueueSite) {
-        assert_eq!(gateway.gateway.queued().await, self.kept);
+        assert_eq!(gateway.gateway.queued().await, self.retained);
         assert_eq!(gateway.consumer().depth().await, (2, 1));
         assert_eq!(gateway.consumer().dead().depth().await, (1, 0));
     }
@@ -74,7 +74,7 @@ impl SegmentContents {
     /// Checks the messages and the claims, and consumes both queues.
     async fn assert_usable(&self, gateway: &QueueSite) {
         self.assert_messages(gateway).await;
-        for id in KEPT {
+        for id in RETAINED_IDS {
             assert_eq!(gateway.deliver(id, &id[..1]).await, 200, "{id}");
         }
         for id in ids(&self.large) {

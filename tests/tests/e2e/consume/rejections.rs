@@ -20,8 +20,8 @@ async fn an_unknown_key_and_a_wrong_secret_receive_nothing() {
             "SignatureDoesNotMatch",
         ),
     ] {
-        let stranger = Consumer::new(gateway.queue(), id, secret);
-        assert_eq!(code(stranger.receiving(1).send().await), expected);
+        let foreign = Consumer::new(gateway.queue(), id, secret);
+        assert_eq!(code(foreign.receiving(1).send().await), expected);
     }
     let unsigned = Signed::post("", &[("x-amz-target", "AmazonSQS.ReceiveMessage")], "{}");
     let response = Connection::to(gateway.queue()).send(&unsigned).await;
@@ -31,7 +31,7 @@ async fn an_unknown_key_and_a_wrong_secret_receive_nothing() {
 }
 
 #[tokio::test]
-async fn a_signed_request_that_is_no_operation_here_is_rejected() {
+async fn a_signed_request_for_an_unsupported_operation_is_rejected() {
     let gateway = QueueSite::start("").await;
     let large = format!("{{{}}}", " ".repeat(256 << 10));
     for (operation, body, expected, message) in [
@@ -102,9 +102,9 @@ async fn a_receipt_of_another_queue_or_gateway_is_rejected() {
 
     // After this event, the foreign receipt handle refers to a sequence number that this queue has also issued.
     one.accept(&["a1"]).await;
-    let own = &queue.receive(1).await[0];
+    let own_message = &queue.receive(1).await[0];
     assert_eq!(code(queue.delete(foreign).await), "InvalidParameterValue");
-    assert_eq!(code(queue.delete(own).await), "ok");
+    assert_eq!(code(queue.delete(own_message).await), "ok");
     assert_eq!(code(queue.delete(foreign).await), "InvalidParameterValue");
 }
 

@@ -76,7 +76,7 @@ async fn a_killed_receive_loses_nothing() {
 }
 
 #[tokio::test]
-async fn a_killed_delete_is_whole_or_undone_and_can_be_repeated() {
+async fn a_killed_delete_is_atomic_and_can_be_repeated() {
     for (point, is_done) in POINTS {
         let (gateway, received) = with_messages_in_flight(5).await;
         let gateway = gateway.restart_with_fail_point(point, 0).await;
@@ -208,9 +208,9 @@ async fn a_long_poll_does_not_block_a_drain() {
         .gateway
         .until_metric("hookgate_consumers_waiting", 1)
         .await;
-    let began = Instant::now();
+    let started = Instant::now();
     let status = consumed.gateway.terminate().await.expect("it ends");
     assert!(status.success(), "{status}");
-    assert!(began.elapsed() < Duration::from_secs(15));
+    assert!(started.elapsed() < Duration::from_secs(15));
     assert_eq!(waiting.await.expect("a response"), []);
 }

@@ -22,7 +22,7 @@ pub struct Message {
 
 impl Message {
     /// Parses a message from the admin listener's JSON.
-    pub fn of(event: &Value) -> Self {
+    pub fn from_event(event: &Value) -> Self {
         let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
         let attributes = &event["attributes"];
         let head: Value = serde_json::from_str(&text(&attributes["hookgate"])).unwrap_or_default();
@@ -39,7 +39,7 @@ impl Message {
     }
 
     /// Returns whether this message belongs to `event`.
-    pub fn is_of(&self, event: &Event) -> bool {
+    pub fn belongs_to(&self, event: &Event) -> bool {
         (self.source.as_str(), self.id.as_str()) == (event.source, event.id.as_str())
     }
 }
@@ -196,7 +196,7 @@ mod tests {
         }
     }
 
-    fn seen(sent: u64, acknowledged: u64, delivery: &str) -> EventLog {
+    fn event_log(sent: u64, acknowledged: u64, delivery: &str) -> EventLog {
         EventLog {
             first_sent: Some(sent),
             acknowledged: Some(acknowledged),
@@ -224,7 +224,7 @@ mod tests {
     /// sent.
     fn describe_errors(queue: &[Message]) -> String {
         let events = [event("a"), event("b")];
-        let seen = [seen(0, 1, "d-a"), seen(2, 3, "d-b")];
+        let seen = [event_log(0, 1, "d-a"), event_log(2, 3, "d-b")];
         violations(&events, &seen, queue).join("; ")
     }
 
@@ -262,9 +262,9 @@ mod tests {
     }
 
     #[test]
-    fn responses_that_do_not_agree_are_seen() {
-        let mut twice = seen(0, 1, "d-a");
-        twice.successes.extend(seen(0, 1, "d-a").successes);
+    fn inconsistent_responses_are_detected() {
+        let mut twice = event_log(0, 1, "d-a");
+        twice.successes.extend(event_log(0, 1, "d-a").successes);
         let queue = [message("a", "d-a")];
         let output = violations(&[event("a")], &[twice], &queue).join("; ");
         assert_contains(&output, "answers that do not agree");

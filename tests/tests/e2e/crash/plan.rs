@@ -55,7 +55,7 @@ pub enum Step {
     /// Delivers an event once and ignores the result.
     Once(usize),
     /// Delivers an acknowledged event again.
-    Again(usize),
+    Redeliver(usize),
     /// Delivers a request with an invalid signature.
     Forged(Signed),
 }
@@ -78,7 +78,7 @@ pub struct Plan {
 
 impl Plan {
     /// Generates the plan for a seed.
-    pub fn of(seed: u64) -> Self {
+    pub fn from_seed(seed: u64) -> Self {
         let mut rng = Rng::with_seed(seed);
         let mut plan = Self {
             tenant: format!("run-{seed}"),
@@ -134,7 +134,7 @@ impl Plan {
                 acknowledged.push(event);
             }
             if let Some(event) = rng.choice(&acknowledged).filter(|_| rng.u8(0..4) == 0) {
-                steps.push(Step::Again(*event));
+                steps.push(Step::Redeliver(*event));
             }
             if rng.u8(0..8) == 0 {
                 steps.push(Step::Forged(self.forged(event)));

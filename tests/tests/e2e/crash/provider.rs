@@ -74,7 +74,7 @@ impl Providers {
     }
 
     /// Returns the journal entry for an event.
-    pub fn seen(&self, event: usize) -> EventLog {
+    pub fn event_log(&self, event: usize) -> EventLog {
         let seen = self.seen.lock().unwrap_or_else(PoisonError::into_inner);
         seen.get(&event).cloned().unwrap_or_default()
     }
@@ -90,7 +90,7 @@ impl Providers {
     async fn step(self: &Arc<Self>, step: Step, line: &mut Sender) {
         match step {
             Step::Deliver(event, copies) => self.deliver(event, copies, line).await,
-            Step::Again(event) => line.retry_until_accepted(event).await,
+            Step::Redeliver(event) => line.retry_until_accepted(event).await,
             Step::Once(event) => {
                 line.attempt(event).await;
             }

@@ -11,7 +11,7 @@ use super::*;
 use crate::from_aws::account::Account;
 
 #[tokio::test]
-async fn a_hangup_replaces_the_certificate_of_every_listener() {
+async fn sighup_replaces_the_certificate_of_every_listener() {
     let queue = "queue.listen.address = '@QUEUE@'\nqueue.listen.access_keys.worker = 'env:ACCESS'";
     let names = ["server", "api", "queue.listen"];
     let keys = names.map(|name| TLS.replace("server", name)).join("\n");
@@ -27,7 +27,7 @@ async fn a_hangup_replaces_the_certificate_of_every_listener() {
         gateway.queue.unwrap(),
     ];
     for (name, address) in names.into_iter().zip(addresses) {
-        authority.sees(address, HOST, &next).await;
+        authority.until_presented(address, HOST, &next).await;
         gateway
             .until_metric(&gauge("expiry_timestamp_seconds", name), next.expiry)
             .await;
@@ -65,7 +65,9 @@ async fn symlink_swaps_under_load_fail_no_request() {
         for version in ["1", "2", "3"] {
             let before = sent.get();
             until("requests are served", async || sent.get() > before + 8).await;
-            authority.sees(gateway.ingress, HOST, &swap(version)).await;
+            authority
+                .until_presented(gateway.ingress, HOST, &swap(version))
+                .await;
         }
         done.set(true);
     };
@@ -81,7 +83,9 @@ async fn a_certificate_is_replaced_while_the_configuration_is_broken() {
     gateway.until_metric("hookgate_reload_refused", 1).await;
     let next = authority.issue(HOST);
     next.install(&site, "hooks");
-    authority.sees(gateway.ingress, HOST, &next).await;
+    authority
+        .until_presented(gateway.ingress, HOST, &next)
+        .await;
 }
 
 #[tokio::test]
@@ -108,7 +112,9 @@ async fn a_bad_replacement_leaves_the_previous_certificate_in_use() {
     for bad in [half, half_chain, empty, mismatched, expired, early] {
         install(&bad);
         gateway.until_metric(&failing, 1).await;
-        authority.sees(gateway.ingress, HOST, &good).await;
+        authority
+            .until_presented(gateway.ingress, HOST, &good)
+            .await;
         install(&good);
         gateway.until_metric(&failing, 0).await;
     }
@@ -147,14 +153,18 @@ async fn sni_prefers_an_exact_name_then_a_wildcard_then_the_default() {
         wildcard.install(&site, "b");
         exact.install(&site, "c");
         let gateway = site.serve().await;
-        authority.sees(gateway.ingress, HOST, &wildcard).await;
+        authority
+            .until_presented(gateway.ingress, HOST, &wildcard)
+            .await;
         edit(&site, "# more", &entry("c"));
         for (name, expected) in [
             (HOST, &exact),
             ("x.example.test", &wildcard),
             ("127.0.0.1", &default),
         ] {
-            authority.sees(gateway.ingress, name, expected).await;
+            authority
+                .until_presented(gateway.ingress, name, expected)
+                .await;
         }
         gateway
             .until_metric(
@@ -202,9 +212,13 @@ async fn a_certificate_in_secrets_manager_is_rotated() {
     aws.upload(&format!("{head}[aws]\nsecret_refresh = '100ms'\n{source}"))
         .await;
     let gateway = aws.serve().await;
-    authority.sees(gateway.ingress, HOST, &first).await;
+    authority
+        .until_presented(gateway.ingress, HOST, &first)
+        .await;
     let second = store("PutSecretValue").await;
-    authority.sees(gateway.ingress, HOST, &second).await;
+    authority
+        .until_presented(gateway.ingress, HOST, &second)
+        .await;
 }
 
 #[tokio::test]

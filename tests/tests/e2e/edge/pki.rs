@@ -69,7 +69,7 @@ impl Authority {
     }
 
     /// Waits until a listener presents this certificate for `name`.
-    pub async fn sees(&self, to: SocketAddr, name: &str, identity: &Identity) {
+    pub async fn until_presented(&self, to: SocketAddr, name: &str, identity: &Identity) {
         until(
             &format!("{to} has the certificate for {name}"),
             async || presented(&self.pem(), to, name).await == Some(der(&identity.certificate)),

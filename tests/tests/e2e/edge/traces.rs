@@ -16,7 +16,7 @@ use crate::payloads::backends::in_sqs;
 
 /// The sender's `traceparent`, which asks for sampling.
 const FOREIGN: &str = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01";
-const NEVER: &str = "TRACES_SAMPLER=parentbased_traceidratio TRACES_SAMPLER_ARG=0";
+const NEVER_SAMPLE: &str = "TRACES_SAMPLER=parentbased_traceidratio TRACES_SAMPLER_ARG=0";
 const DELIVERED: &str = "hookgate_worker_delivery_seconds_count";
 
 /// Returns a command that exports to `collector`. `variables` are assignments without the prefix `OTEL_`.
@@ -165,26 +165,36 @@ async fn two_backends_have_a_span_for_each_step() {
 
 #[tokio::test]
 async fn a_worker_follows_the_gateways_sampling_and_never_the_senders() {
-    for (of_gateway, of_worker, flags, count) in [
-        (NEVER, "", "-00", 0),
-        ("SDK_DISABLED=true", NEVER, "-00", 0),
-        ("", NEVER, "-01", 5),
+    for (gateway_settings, worker_settings, flags, count) in [
+        (NEVER_SAMPLE, "", "-00", 0),
+        ("SDK_DISABLED=true", NEVER_SAMPLE, "-00", 0),
+        ("", NEVER_SAMPLE, "-01", 5),
     ] {
         let admin = format!("worker.admin_listen = '{}'", free_address());
         let site = AppSite::new(&[LISTEN, DELIVER, &admin]).await;
         let collector = MockServer::with_status(200).await.unwrap();
-        let command = traced(&site, "serve --role gateway", collector.address, of_gateway);
+        let command = traced(
+            &site,
+            "serve --role gateway",
+            collector.address,
+            gateway_settings,
+        );
         let gateway = Gateway::launch(command, site.path()).await;
-        let command = traced(&site, "serve --role worker", collector.address, of_worker);
+        let command = traced(
+            &site,
+            "serve --role worker",
+            collector.address,
+            worker_settings,
+        );
         let worker = Worker::spawn(command, site.path()).await.unwrap();
         send(&gateway).await;
         let parent = forwarded(&site).await;
-        assert!(parent.ends_with(flags), "{of_gateway}: {parent}");
+        assert!(parent.ends_with(flags), "{gateway_settings}: {parent}");
         worker.stop().await;
         assert_eq!(
             finish(gateway, &collector).await.len(),
             count,
-            "{of_gateway}"
+            "{gateway_settings}"
         );
     }
 }

@@ -85,11 +85,11 @@ async fn queue(name: &str, days: u64, dead_days: u64) {
 }
 
 /// Returns a configuration that stores claims in `table` and sends events to `queue`, at the AWS endpoint `at`.
-fn config(at: SocketAddr, table: &str, queue: &str, more: &str) -> String {
+fn config(at: SocketAddr, table: &str, queue: &str, extra_config: &str) -> String {
     let source = setup::orders("acme", "good", "SECRET");
     let head = setup::head();
     format!(
-        "{head}\n[store]\nkind = \"dynamodb\"\ndynamodb.table = \"{table}\"\n{more}\n[queue]\nkind = \"sqs\"\n\
+        "{head}\n[store]\nkind = \"dynamodb\"\ndynamodb.table = \"{table}\"\n{extra_config}\n[queue]\nkind = \"sqs\"\n\
          sqs.url = \"http://{at}/123456789012/{queue}.fifo\"\n\n[aws]\nregion = \"eu-central-1\"\n\
          endpoint = \"http://{at}\"\n{source}"
     )
@@ -108,7 +108,7 @@ async fn denying(operations: &[&str], code: &str) -> FaultProxy {
     let plan = Plan::always(Fault::aws(400, code));
     let plan = operations
         .iter()
-        .fold(plan, |plan, operation| plan.on(operation));
+        .fold(plan, |plan, operation| plan.for_operation(operation));
     let proxy = FaultProxy::start(emulator(), Protocol::Http, plan).await;
     proxy.expect("a proxy")
 }
@@ -135,7 +135,7 @@ async fn a_standard_queue_is_rejected() {
 }
 
 #[tokio::test]
-async fn another_region_than_the_queues_is_rejected() {
+async fn a_region_that_differs_from_the_queues_is_rejected() {
     let at = emulator();
     let url = format!("http://{at}/");
     let config = config(at, "claims", "events", "");
@@ -186,7 +186,7 @@ async fn missing_credentials_are_reported_with_their_possible_sources() {
 }
 
 #[tokio::test]
-async fn a_ttl_that_the_queues_messages_outlive_is_rejected_with_the_numbers() {
+async fn a_ttl_shorter_than_the_queue_retention_is_rejected_with_both_values() {
     let at = emulator();
     table("brief", "pk").await;
     queue("brief", 4, 14).await;
@@ -199,10 +199,10 @@ async fn a_redis_that_may_evict_claims_is_rejected_unless_that_is_allowed() {
     let redis = Redis::start(&["--maxmemory-policy", "allkeys-lru"]);
     let redis = redis.unwrap_or_else(|error| panic!("{error}"));
     let url = redis.url();
-    let config = |more: &str| {
+    let config = |extra_config: &str| {
         let head = setup::head() + &setup::orders("acme", "good", "SECRET");
         format!(
-            "{head}\n[store]\nkind = \"redis\"\nredis.nodes = [\"{url}\"]\n{more}\n[queue]\nkind = \"memory\"\n"
+            "{head}\n[store]\nkind = \"redis\"\nredis.nodes = [\"{url}\"]\n{extra_config}\n[queue]\nkind = \"memory\"\n"
         )
     };
     let at = url.strip_prefix("redis://").unwrap_or(&url).to_owned();
@@ -215,9 +215,9 @@ async fn a_redis_that_may_evict_claims_is_rejected_unless_that_is_allowed() {
 }
 
 #[tokio::test]
-async fn backends_out_of_reach_are_waited_for() {
-    let nobody = SocketAddr::from((Ipv4Addr::LOCALHOST, 1));
-    let directory = setup::configured(&config(nobody, "claims", "events", ""));
+async fn startup_waits_for_unreachable_backends() {
+    let closed_address = SocketAddr::from((Ipv4Addr::LOCALHOST, 1));
+    let directory = setup::configured(&config(closed_address, "claims", "events", ""));
     let directory = directory.path();
     let gateway = serving(directory).await;
     let (status, ready) = client::get(gateway.admin, "/readyz")
@@ -225,8 +225,8 @@ async fn backends_out_of_reach_are_waited_for() {
         .expect("a response");
     let ready: Value = serde_json::from_slice(&ready).expect("JSON");
     assert_eq!((status.as_u16(), &ready["ready"]), (503, &json!(false)));
-    let troubles = ready["troubles"].as_array().expect("troubles");
-    assert_eq!(troubles.len(), 2, "{ready}");
+    let problems = ready["troubles"].as_array().expect("troubles");
+    assert_eq!(problems.len(), 2, "{ready}");
     let log = stopped(gateway, directory).await;
     assert_contains(&log, "Connection refused");
     // Unlike `serve`, `check` does not wait. It reports the current state as an error.

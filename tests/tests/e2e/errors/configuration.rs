@@ -71,26 +71,26 @@ async fn a_good_file_has_no_problems() {
 }
 
 /// Returns a configuration with one valid source, followed by `bad`.
-fn beside_a_good_one(bad: &str) -> String {
+fn with_valid_source(bad: &str) -> String {
     setup::head() + &setup::orders("acme", "good", "SECRET") + bad
 }
 
 #[tokio::test]
 async fn an_unknown_plugin_stops_only_its_source() {
     let bad = setup::orders("acme", "bad", "SECRET").replace("\"hmac\"", "\"hmca\"");
-    assert_snapshot!(bad_source_transcript(&setup::configured(&beside_a_good_one(&bad))).await);
+    assert_snapshot!(bad_source_transcript(&setup::configured(&with_valid_source(&bad))).await);
 }
 
 #[tokio::test]
 async fn a_missing_secret_stops_only_its_source() {
     let bad = setup::orders("acme", "bad", "MISSING");
-    assert_snapshot!(bad_source_transcript(&setup::configured(&beside_a_good_one(&bad))).await);
+    assert_snapshot!(bad_source_transcript(&setup::configured(&with_valid_source(&bad))).await);
 }
 
 #[tokio::test]
 async fn a_short_key_stops_only_its_source() {
     let bad = setup::orders("acme", "bad", "SHORT");
-    assert_snapshot!(bad_source_transcript(&setup::configured(&beside_a_good_one(&bad))).await);
+    assert_snapshot!(bad_source_transcript(&setup::configured(&with_valid_source(&bad))).await);
 }
 
 /// Covers mistakes from every loading stage: an unknown key, a value of the wrong type, a duplicate table, a missing
@@ -114,7 +114,7 @@ async fn every_problem_is_reported_at_once_whatever_the_stage() {
 }
 
 #[tokio::test]
-async fn a_mistake_among_the_plugins_limits_hides_no_sources_problem() {
+async fn an_invalid_plugin_limit_does_not_hide_source_errors() {
     let sources = setup::orders("acme", "unknown", "SECRET").replace("\"hmac\"", "\"hmca\"")
         + &setup::orders("acme", "unset", "NO_SUCH_VARIABLE");
     let mut text = String::new();
@@ -148,7 +148,7 @@ async fn a_truncated_list_of_errors_mentions_the_rest() {
 }
 
 #[tokio::test]
-async fn a_sample_that_its_plugin_fails_on_is_warned_of() {
+async fn a_sample_that_fails_in_its_plugin_causes_a_warning() {
     // Verifying a token alone costs more fuel than this.
     let head = setup::head().replace("[plugins]\n", "[plugins]\nfuel = 20000\n");
     let secret = [("secret", SECRET.as_bytes())];
@@ -169,7 +169,7 @@ async fn an_unusable_certificate_is_reported_with_its_line() {
 
 #[tokio::test]
 async fn check_reports_the_same_in_json_and_text() {
-    let directory = setup::configured(&beside_a_good_one(&setup::orders("acme", "bad", "SHORT")));
+    let directory = setup::configured(&with_valid_source(&setup::orders("acme", "bad", "SHORT")));
     let text = transcript(directory.path(), &["check", "--json"]).await;
     let json = text
         .split_once("--- standard output\n")

@@ -42,10 +42,10 @@ async fn failure_transcript(file: &str, change: impl FnOnce(&Path)) -> String {
     let rejection = transcript(directory.path(), &["serve"]).await;
     let after = contents(directory.path());
     assert!(before.eq(&after), "the refusal changed the files");
-    let again = transcript(directory.path(), &["serve"]).await;
+    let second_output = transcript(directory.path(), &["serve"]).await;
     assert!(
-        again.starts_with("$ hookgate serve\nexit code 1\n"),
-        "the second time: {again}"
+        second_output.starts_with("$ hookgate serve\nexit code 1\n"),
+        "the second time: {second_output}"
     );
     without_reason(&rejection)
 }
@@ -128,7 +128,7 @@ async fn a_truncated_database_is_rejected() {
 }
 
 #[tokio::test]
-async fn a_file_that_is_no_database_is_rejected() {
+async fn a_file_that_is_not_a_database_is_rejected() {
     let rejection = failure_transcript(CHECKPOINT, |file| {
         fs::write(file, "not a database\n").unwrap();
     });
@@ -177,7 +177,7 @@ async fn another_format_is_rejected() {
 }
 
 #[tokio::test]
-async fn a_second_process_is_rejected_and_the_first_serves_on() {
+async fn a_second_process_is_rejected_and_the_first_keeps_serving() {
     let (directory, gateway) = used().await;
     let rejection = transcript(directory.path(), &["serve"]).await;
     let order = setup::order("acme/orders", SECRET, "after", "c-1", "");

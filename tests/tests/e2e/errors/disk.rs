@@ -164,7 +164,7 @@ fn listen(directory: &Path) {
 }
 
 /// Consumes all accepted events without any failed call, and waits until new events are accepted again.
-async fn empties(gateway: &Gateway, accepted: &[String]) {
+async fn assert_drains(gateway: &Gateway, accepted: &[String]) {
     let queue = Consumer::new(gateway.queue.expect("a listener"), "worker", SECRET);
     gateway.assert_status(&large(&accepted[0]), 200).await;
     let first = &queue.receive(1).await[0];
@@ -210,7 +210,7 @@ async fn consumers_free_space_on_a_full_disk() {
             }
             assert_eq!(status(&gateway, "refused").await, 503);
         }
-        empties(&gateway, &accepted).await;
+        assert_drains(&gateway, &accepted).await;
     }
 }
 
@@ -221,7 +221,7 @@ async fn consumers_empty_a_file_that_may_not_grow() {
     let gateway = SmallDisk::Limit.serve(directory.path()).await;
     let (accepted, rejection) = fill(&mut Connection::to(gateway.ingress)).await;
     assert_eq!(rejection.status, 503);
-    empties(&gateway, &accepted).await;
+    assert_drains(&gateway, &accepted).await;
 }
 
 fn config() -> String {

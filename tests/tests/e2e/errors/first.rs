@@ -60,7 +60,7 @@ async fn init_writes_valid_files_and_never_overwrites_them() {
 }
 
 #[tokio::test]
-async fn secrets_are_fresh_for_their_owner_alone_and_never_printed() {
+async fn secrets_are_unique_readable_only_by_their_owner_and_never_printed() {
     let mut secrets = std::collections::BTreeSet::new();
     for directory in [setup::directory(), setup::directory()] {
         let at = directory.path();
@@ -96,7 +96,7 @@ async fn an_unwritable_directory_is_reported_in_one_line() {
 }
 
 #[tokio::test]
-async fn commands_before_the_workers_first_start_leave_no_file_in_its_way() {
+async fn commands_before_the_workers_first_start_leave_no_conflicting_file() {
     let directory = setup::directory();
     let at = directory.path();
     worker_transcript(at, &["init"]).await;
@@ -114,7 +114,7 @@ async fn commands_before_the_workers_first_start_leave_no_file_in_its_way() {
 }
 
 #[tokio::test]
-async fn a_parking_that_may_not_be_written_is_not_blamed_on_the_disk() {
+async fn an_unwritable_parking_store_is_not_reported_as_a_disk_problem() {
     let directory = setup::directory();
     let at = directory.path();
     fs::create_dir(at.join("parking")).unwrap();
@@ -238,7 +238,7 @@ async fn a_mistake_among_the_limits_hides_no_misspelt_provider() {
 }
 
 #[tokio::test]
-async fn a_default_directory_of_plugins_that_leads_nowhere_is_an_error() {
+async fn a_dangling_default_plugin_directory_is_an_error() {
     let directory = setup::directory();
     transcript(directory.path(), &["init"]).await;
     symlink("not-mounted", directory.path().join("plugins")).unwrap();
@@ -261,8 +261,8 @@ async fn shipped_providers_are_listed_shown_and_written_without_any_file() {
     for name in ["whatsapp", "whatsapp", "watsapp"] {
         text += &transcript(at, &["plugin", "export", name, "--out", "plugins"]).await;
     }
-    let of_file = transcript(at, &["plugin", "inspect", "plugins/whatsapp.json"]).await;
-    assert!(of_file.lines().skip(1).eq(shown.lines().skip(1)));
+    let file_output = transcript(at, &["plugin", "inspect", "plugins/whatsapp.json"]).await;
+    assert!(file_output.lines().skip(1).eq(shown.lines().skip(1)));
     fs::write(at.join("plugins/whatsapp.json"), "changed").unwrap();
     text += &transcript(at, &["plugin", "export", "--out", "plugins"]).await;
     assert_eq!(files::names(&at.join("plugins")), ["whatsapp.json"]);

@@ -16,8 +16,8 @@ use crate::setup;
 
 /// Returns the startup error of a gateway whose listener in `section` has a port that is already in use.
 async fn port_conflict_transcript(section: &str) -> String {
-    let taken = TcpListener::bind("127.0.0.1:0").expect("a free port");
-    let address = taken.local_addr().expect("its address");
+    let occupied = TcpListener::bind("127.0.0.1:0").expect("a free port");
+    let address = occupied.local_addr().expect("its address");
     let free = format!("[{section}]\nlisten = \"127.0.0.1:0\"");
     let head = setup::head().replace(&free, &format!("[{section}]\nlisten = \"{address}\""));
     let directory = setup::configured(&head);
@@ -46,29 +46,29 @@ async fn events_without_a_gateway_reports_the_address_it_tried() {
 /// Runs `hookgate health` against a ready gateway, a draining gateway, a listener that is not the admin listener, and
 /// no gateway.
 #[tokio::test]
-async fn health_is_0_of_a_ready_gateway_and_else_1_with_the_reason() {
+async fn health_exits_with_0_if_ready_and_otherwise_with_1_and_the_reason() {
     let head = setup::head().replace("drain_delay = \"0s\"", "drain_delay = \"1h\"");
     let directory = setup::configured(&head);
     let gateway = serving(directory.path()).await;
     let admin = gateway.admin.to_string();
-    let ask = async || {
+    let run_health = async || {
         let text = transcript(directory.path(), &["health", "--admin", &admin]).await;
         text.replace(&admin, "ADMIN")
     };
-    let mut text = ask().await;
+    let mut text = run_health().await;
     gateway.signal(Signal::TERM).expect("it runs");
     until("the gateway drains", async || {
         let response = client::get(gateway.admin, "/readyz").await;
         response.is_ok_and(|(status, _)| status == 503)
     })
     .await;
-    text += &ask().await;
+    text += &run_health().await;
     // The delivery listener is still serving, but it has no health endpoint.
     let ingress = gateway.ingress.to_string();
     let other = transcript(directory.path(), &["health", "--admin", &ingress]).await;
     text += &other.replace(&ingress, "INGRESS");
     gateway.kill().await.expect("it ends");
-    text += &ask().await;
+    text += &run_health().await;
     assert_snapshot!(text);
 }
 
@@ -109,17 +109,17 @@ async fn events_are_listed_and_shown_and_an_unknown_one_is_rejected() {
         connection.assert_status(&order, 202).await;
     }
     let admin = gateway.admin.to_string();
-    let ask = async |arguments: &[&str]| {
+    let run_health = async |arguments: &[&str]| {
         let all = [arguments, &["--admin", &admin]].concat();
         transcript(directory.path(), &all)
             .await
             .replace(&admin, "ADMIN")
     };
-    let list = ask(&["events", "list"]).await;
-    let rest = ask(&["events", "list", "--after", "1", "--limit", "1"]).await;
-    let unknown = ask(&["events", "show", "99"]).await;
+    let list = run_health(&["events", "list"]).await;
+    let rest = run_health(&["events", "list", "--after", "1", "--limit", "1"]).await;
+    let unknown = run_health(&["events", "show", "99"]).await;
     assert_snapshot!(list + &rest + &unknown);
-    let shown = ask(&["events", "show", "2"]).await;
+    let shown = run_health(&["events", "show", "2"]).await;
     let json = shown.split_once("--- standard output\n").unwrap().1;
     let shown: Value = serde_json::from_str(json).unwrap();
     assert_eq!(shown["attributes"]["ce-id"], "o-2");

@@ -30,7 +30,8 @@ async fn a_start_with_the_last_good_copy_uses_no_secret_from_the_rejected_region
     aws.upload(&moved).await;
     // The request for the rejected configuration succeeds, and the one for the last good copy fails.
     let faults = [Fault::None, Fault::aws(400, "AccessDeniedException")];
-    aws.proxy.set(Plan::script(faults).on("GetParameter"));
+    aws.proxy
+        .set(Plan::script(faults).for_operation("GetParameter"));
     let gateway = aws.serve().await;
     aws.logs("starting with the last good copy").await;
     assert_ne!(status(&gateway, 0, NEW).await, 202);
@@ -38,7 +39,7 @@ async fn a_start_with_the_last_good_copy_uses_no_secret_from_the_rejected_region
 }
 
 #[tokio::test]
-async fn a_secret_file_that_is_rotated_at_a_hangup_is_logged() {
+async fn a_secret_file_that_is_rotated_at_sighup_is_logged() {
     let aws = Account::new().await;
     let file = aws.directory.path().join("key");
     fs::write(&file, OLD).unwrap();
@@ -56,14 +57,17 @@ async fn a_secret_file_that_is_rotated_at_a_hangup_is_logged() {
 async fn the_last_good_copy_is_written_again_although_nothing_is_polled() {
     let aws = Account::new().await;
     aws.upload(&unpolled(&["env:SECRET"])).await;
-    let in_the_way = aws.directory.path().join("file");
-    fs::write(&in_the_way, "").unwrap();
+    let blocking_file = aws.directory.path().join("file");
+    fs::write(&blocking_file, "").unwrap();
     let mut command = aws.command("serve");
     command.env("HOOKGATE_CONFIG_CACHE", "file/copies");
     let gateway = Gateway::launch(command, aws.directory.path()).await;
     aws.reports(&gateway, "troubles", "set HOOKGATE_CONFIG_CACHE")
         .await;
-    fs::remove_file(&in_the_way).unwrap();
+    fs::remove_file(&blocking_file).unwrap();
     recovers(&gateway).await;
-    assert_eq!(fs::read_dir(in_the_way.join("copies")).unwrap().count(), 1);
+    assert_eq!(
+        fs::read_dir(blocking_file.join("copies")).unwrap().count(),
+        1
+    );
 }

@@ -13,7 +13,7 @@ fn closed_endpoint() -> String {
 }
 
 #[tokio::test]
-async fn an_unreachable_store_gives_503_and_the_retry_is_no_duplicate() {
+async fn an_unreachable_store_gives_503_and_the_retry_is_not_a_duplicate() {
     let site = AppSite::new(&[&in_s3(&closed_endpoint(), "retry"), SMALL_QUEUE]).await;
     let gateway = site.serve().await;
     assert_eq!(status(&gateway, &large_event("a1")).await, Some(503));

@@ -63,10 +63,10 @@ impl OutageFixture {
 
 /// Sends up to five events of one key per second for `duration`, and at least five in all. Returns their ids.
 async fn send_for(gateway: &Gateway, key: char, duration: Duration) -> Vec<String> {
-    let began = Instant::now();
+    let started = Instant::now();
     let mut ids = Vec::new();
     let mut pace = tokio::time::interval(Duration::from_millis(200));
-    while ids.len() < 5 || began.elapsed() < duration {
+    while ids.len() < 5 || started.elapsed() < duration {
         pace.tick().await;
         let id = format!("{key}{}", ids.len());
         accept(gateway, &small_event(&id)).await;

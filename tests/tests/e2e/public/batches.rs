@@ -175,7 +175,7 @@ async fn an_id_of_the_test_mode_does_not_swallow_the_live_event() {
 
 /// From PipedreamHQ/pipedream#1184: two invitees of the same Calendly event.
 #[tokio::test]
-async fn events_that_share_an_object_are_each_in_the_queue() {
+async fn events_that_share_an_object_are_all_queued() {
     let secret = [("secret", KEY.as_bytes())];
     let site = site().source("calendly", "calendly", &secret, "");
     let gateway = site.serve().await;
@@ -196,7 +196,7 @@ async fn events_that_share_an_object_are_each_in_the_queue() {
 
 /// From sendgrid/docs#2862 (unsubscribes have no sg_event_id) and sendgrid-nodejs#1278 (CR LF between events).
 #[tokio::test]
-async fn events_of_sendgrid_without_an_id_and_a_batch_of_a_hundred_are_each_in_the_queue_once() {
+async fn events_of_sendgrid_without_an_id_and_a_batch_of_a_hundred_are_all_queued_once() {
     let random = SystemRandom::new();
     let algorithm = &ECDSA_P256_SHA256_ASN1_SIGNING;
     let pkcs8 = EcdsaKeyPair::generate_pkcs8(algorithm, &random).unwrap();
@@ -234,8 +234,11 @@ async fn events_of_sendgrid_without_an_id_and_a_batch_of_a_hundred_are_each_in_t
     }
     batch += "]\r\n";
     let first = gateway.send(&signed(&batch)).await;
-    let again = gateway.send(&signed(&batch)).await;
-    assert!(!first.duplicate && again.duplicate, "{first:?} {again:?}");
+    let retry_response = gateway.send(&signed(&batch)).await;
+    assert!(
+        !first.duplicate && retry_response.duplicate,
+        "{first:?} {retry_response:?}"
+    );
     assert_eq!(messages(&gateway, "sendgrid").await.len(), 3);
     gateway.terminate().await.unwrap();
 }

@@ -122,7 +122,7 @@ async fn a_replay_with_the_configured_query_reordered_is_a_duplicate() {
 
 /// From chobbledotcom/tickets#381 (another scheme, host or path) and hookdeck/webhook-skills#176 (a proxy adds a slash).
 #[tokio::test]
-async fn a_url_that_was_signed_otherwise_is_named_with_the_one_that_matches() {
+async fn a_url_mismatch_is_reported_with_the_url_that_was_signed() {
     // Each row has the source's URL, the request path after the source's name, the signed URL, and the attempted and
     // matching URLs as they are logged.
     let rows = [
@@ -180,7 +180,7 @@ async fn a_url_that_was_signed_otherwise_is_named_with_the_one_that_matches() {
         }
     }
     let gateway = site.serve().await;
-    let mut rejections = RejectionLog::of(&site);
+    let mut rejections = RejectionLog::for_site(&site);
     for (name, plugin, (_, rest, signed, tried, is_expected)) in cases {
         let delivery = signing(plugin, signed, &format!("{name}{rest}"));
         assert_eq!(gateway.status_of(&delivery).await, 401, "{name}");
@@ -198,7 +198,7 @@ async fn a_url_that_was_signed_otherwise_is_named_with_the_one_that_matches() {
 async fn a_path_that_a_proxy_changed_is_logged_with_the_route_that_it_names() {
     let site = sources(&[("s", "github", "")]);
     let gateway = site.serve().await;
-    let mut rejections = RejectionLog::of(&site);
+    let mut rejections = RejectionLog::for_site(&site);
     let near = " near=\"/in/acme/s\"";
     for (path, near) in [
         ("/prod/in/acme/s", near),
@@ -230,7 +230,7 @@ async fn clock_skew_is_logged_with_its_size_and_direction() {
         ("jwt", "jwt", jwt),
     ]);
     let gateway = site.serve().await;
-    let mut rejections = RejectionLog::of(&site);
+    let mut rejections = RejectionLog::for_site(&site);
     let now = SystemClock.wall_ms() / 1000;
     let mac = |at: u64| hmac_sha256_hex(KEY, &[format!("{at}.{BODY}").as_bytes()]);
     let stripe = |at| {
@@ -294,7 +294,7 @@ async fn clock_skew_is_logged_with_its_size_and_direction() {
 
 /// From jef/streetmerchant#1059: Docker keeps the quotes of an environment file.
 #[tokio::test]
-async fn an_odd_variable_is_named_by_check_the_start_and_the_rejection() {
+async fn a_suspicious_variable_is_reported_by_check_at_startup_and_on_rejection() {
     let rows = [
         ("double", format!("\"{KEY}\""), "the value is in quotes"),
         ("single", format!("'{KEY}'"), "the value is in quotes"),
@@ -330,7 +330,7 @@ async fn an_odd_variable_is_named_by_check_the_start_and_the_rejection() {
     let output = String::from_utf8(output.unwrap().stdout).unwrap();
     assert!(!output.contains(KEY), "{output}");
     let gateway = Gateway::serve(site.path(), &environment).await;
-    let mut rejections = RejectionLog::of(&site);
+    let mut rejections = RejectionLog::for_site(&site);
     for (name, _, odd) in &rows {
         let message = format!("env:{name} looks wrong: {odd}");
         let webhook = github(name, KEY, "d", BODY);
@@ -376,7 +376,7 @@ async fn a_secret_as_supabase_shows_it_verifies_or_is_named() {
     }
     let (_, output) = site.check().await;
     let gateway = site.serve().await;
-    let mut rejections = RejectionLog::of(&site);
+    let mut rejections = RejectionLog::for_site(&site);
     let at = sign::timestamp();
     let signature = hmac_sha256_base64(KEY.as_bytes(), &[format!("m1.{at}.{BODY}").as_bytes()]);
     let signature = format!("v1,{signature}");
@@ -419,7 +419,7 @@ async fn an_hmac_with_md5_is_verified() {
 }
 
 #[tokio::test]
-async fn an_algorithm_that_there_is_not_is_named_before_the_first_delivery() {
+async fn an_unknown_algorithm_is_reported_before_the_first_delivery() {
     let options = "options.header = \"X-Patreon-Signature\"\noptions.algorithm = \"hmac-md4\"";
     let site = sources(&[("s", "hmac", options)]);
     let (is_good, output) = site.check().await;
@@ -428,7 +428,7 @@ async fn an_algorithm_that_there_is_not_is_named_before_the_first_delivery() {
         "{output}"
     );
     let gateway = site.serve().await;
-    let mut rejections = RejectionLog::of(&site);
+    let mut rejections = RejectionLog::for_site(&site);
     let pledge = post("s", &[("X-Patreon-Signature", &"0".repeat(32))], BODY);
     gateway.assert_status(&pledge, 503).await;
     let line = rejections.next().await;
@@ -445,7 +445,7 @@ async fn put_and_patch_are_accepted_like_post() {
         "options.header = \"X-Sig\"\noptions.id = \"json:/id\"",
     )]);
     let gateway = site.serve().await;
-    let mut rejections = RejectionLog::of(&site);
+    let mut rejections = RejectionLog::for_site(&site);
     for (method, status) in [
         ("POST", 202),
         ("PUT", 202),
@@ -480,7 +480,7 @@ async fn put_and_patch_are_accepted_like_post() {
 /// From webhooksite/webhook.site#134: the signature header is dropped or renamed in transit, or belongs to a different
 /// provider.
 #[tokio::test]
-async fn a_missing_header_is_named_beside_those_that_arrived() {
+async fn a_missing_header_is_reported_with_the_received_headers() {
     let prefixed = "options.header = \"X-Sig\"\noptions.prefix = \"sha256=\"";
     let webhooks = ("svix", "svix", "key_forms.secret = \"raw\"");
     let site = sources(&[
@@ -489,7 +489,7 @@ async fn a_missing_header_is_named_beside_those_that_arrived() {
         ("prefixed", "hmac", prefixed),
     ]);
     let gateway = site.serve().await;
-    let mut rejections = RejectionLog::of(&site);
+    let mut rejections = RejectionLog::for_site(&site);
     for (source, header, reason, has) in [
         (
             "github",
@@ -529,7 +529,7 @@ async fn a_missing_header_is_named_beside_those_that_arrived() {
 /// transit.
 #[tokio::test]
 async fn a_nearly_matching_signature_is_logged_with_the_likely_cause() {
-    let hex = |of: &str| hmac_sha256_hex(KEY, &[of.as_bytes()]);
+    let hex = |text: &str| hmac_sha256_hex(KEY, &[text.as_bytes()]);
     let base64 = hmac_sha256_base64(KEY.as_bytes(), &[BODY.as_bytes()]);
     let plain = r#"{"a":"é/b"}"#;
     let coded = BASE64.encode(BODY.as_bytes());
@@ -589,7 +589,7 @@ async fn a_nearly_matching_signature_is_logged_with_the_likely_cause() {
         .collect();
     let site = sources(&all);
     let gateway = site.serve().await;
-    let mut rejections = RejectionLog::of(&site);
+    let mut rejections = RejectionLog::for_site(&site);
     for (name, (signature, body, coding, message)) in names.iter().zip(&rows) {
         let delivery = post(
             name,

@@ -39,7 +39,7 @@ fn unsigned(method: &str, source: &str, body: &str) -> Signed {
 }
 
 /// Formats a response's status and body as they appear in `docs/guides/sources.md`.
-fn shown(response: &Response) -> String {
+fn summarize(response: &Response) -> String {
     let both = format!(
         "{} {}",
         response.status,
@@ -50,7 +50,7 @@ fn shown(response: &Response) -> String {
 
 /// From VivaPayments/API#2329, vercel.com/docs/drains, woocommerce#15642 and runatlantis/atlantis#474.
 #[tokio::test]
-async fn pings_are_handled_as_their_providers_demand_and_queued_never() {
+async fn pings_get_the_response_their_provider_requires_and_are_never_queued() {
     let viva = "options = { header = 'X-Sig', probe = 'GET', answer = '{\"Key\":\"k1\"}' }";
     let site = site_of(&[
         ("hmac", viva),
@@ -60,7 +60,7 @@ async fn pings_are_handled_as_their_providers_demand_and_queued_never() {
     ]);
     let gateway = site.serve().await;
     let response = gateway.send(&unsigned("GET", "hmac", "")).await;
-    assert_eq!(shown(&response), r#"200 {"Key":"k1"}"#);
+    assert_eq!(summarize(&response), r#"200 {"Key":"k1"}"#);
     assert_eq!(response.headers["content-type"], "application/json");
     let response = gateway.send(&post("vercel-drains", &[], "[]")).await;
     assert_eq!(response.status, 200);
@@ -86,7 +86,7 @@ async fn pings_are_handled_as_their_providers_demand_and_queued_never() {
 
 /// From zulip/zulip#24001.
 #[tokio::test]
-async fn intercom_tries_by_head_and_then_pings_without_an_id() {
+async fn intercom_probes_with_head_and_then_pings_without_an_id() {
     let site = site_of(&[("intercom", "")]);
     let gateway = site.serve().await;
     let webhook = unsigned("HEAD", "intercom", "");
@@ -148,10 +148,10 @@ async fn salesforce_gets_its_ack_for_queued_events_also_after_a_crash() {
         let response = gateway.send(&message(KEY)).await;
         assert_eq!((response.status, response.duplicate), (200, is_duplicate));
         assert_eq!(response.headers["content-type"], "text/xml; charset=utf-8");
-        assert!(shown(&response).contains("<Ack>true</Ack></notificationsResponse>"));
+        assert!(summarize(&response).contains("<Ack>true</Ack></notificationsResponse>"));
         let rejection = gateway.send(&message("another")).await;
         assert_eq!(
-            shown(&rejection),
+            summarize(&rejection),
             r#"401 {"error":"signature does not match"}"#
         );
         assert_eq!(gateway.queued().await.len(), 1);
@@ -265,13 +265,13 @@ async fn the_manuals_examples_work_as_documented_and_lose_no_event() {
             let (method, body) = request.split_once(' ').unwrap_or((request, ""));
             response = gateway.send(&unsigned(method, &source, body)).await;
         }
-        assert_eq!(shown(&response), expected, "{description}");
+        assert_eq!(summarize(&response), expected, "{description}");
         assert_eq!(messages(&gateway, &source).await.len(), 1, "{description}");
     }
 }
 
 #[tokio::test]
-async fn mistakes_about_answers_are_warned_of() {
+async fn invalid_response_options_cause_warnings() {
     const LOST: &str = "such events get 200 and are lost";
     // Each case has the options, the warning about the first option, and the status that a signed event gets.
     let cases = [
@@ -325,7 +325,7 @@ async fn viva_gets_its_key_for_the_token_which_no_message_repeats() {
     let gateway = site.serve().await;
     let url = format!("viva?secret={KEY}");
     let response = gateway.send(&unsigned("GET", &url, "")).await;
-    assert_eq!(shown(&response), r#"200 {"Key":"k1"}"#);
+    assert_eq!(summarize(&response), r#"200 {"Key":"k1"}"#);
     let webhook = unsigned("GET", "viva", "");
     gateway.assert_status(&webhook, 401).await;
     for retry in 0..2 {
@@ -342,7 +342,7 @@ async fn viva_gets_its_key_for_the_token_which_no_message_repeats() {
 }
 
 #[tokio::test]
-async fn token_options_that_also_match_events_are_warned_of_and_lose_none() {
+async fn token_options_that_also_match_events_cause_warnings_and_lose_none() {
     // Each case has the options, the warning about the first option, and the body of an event.
     let cases = [
         (

@@ -5,7 +5,7 @@ use hookgate_tests::sign;
 use hookgate_tests::sign::{hmac_sha256, hmac_sha256_base64, hmac_sha256_hex};
 use ring::digest::{SHA256, digest};
 
-use super::{Row, each_is_in_the_queue, post, post_hex};
+use super::{Row, assert_all_queued, post, post_hex};
 
 fn adyen_platform() -> Row {
     const KEY: &str = "D7DD5BA6146493707BF0BE7496F6404EC7A63616B7158EC927B9F54BB436765F";
@@ -217,5 +217,5 @@ async fn different_events_that_share_an_id_are_all_in_the_queue() {
         stripe(),
         stripe_upgrade(),
     ];
-    each_is_in_the_queue(&rows).await;
+    assert_all_queued(&rows).await;
 }

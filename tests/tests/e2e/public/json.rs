@@ -8,7 +8,7 @@ use super::{JSON, KEY, body, messages, post, post_hex, site};
 
 /// Returns bodies that other systems reject. Each has a name, its bytes, and the id that can be read from it.
 fn unusual_bodies() -> Vec<(&'static str, Vec<u8>, Option<&'static str>)> {
-    let deep = format!(
+    let deeply_nested = format!(
         r#"{{"d":{}{},"id":"u14"}}"#,
         "[".repeat(5000),
         "]".repeat(5000)
@@ -72,7 +72,7 @@ fn unusual_bodies() -> Vec<(&'static str, Vec<u8>, Option<&'static str>)> {
             bytes(br#"{"n":1e999999,"id":"u13"}"#),
             Some("u13"),
         ),
-        ("deep nesting", deep.into_bytes(), Some("u14")),
+        ("deep nesting", deeply_nested.into_bytes(), Some("u14")),
     ]
 }
 
@@ -136,7 +136,7 @@ async fn with_id(gateway: &Gateway, id: &str) -> Response {
 
 /// From bigint ids (Telegram's update_id, Viber's message_token) and tc39/proposal-well-formed-stringify#5.
 #[tokio::test]
-async fn ids_that_differ_are_different_events_and_an_unreadable_one_is_none() {
+async fn different_ids_are_different_events_and_an_unreadable_id_is_ignored() {
     let (_site, gateway) = super::hmac_gateway("").await;
     let long = "x".repeat(599);
     let long = ["x", "y"].map(|last| format!("\"{long}{last}\""));
@@ -205,7 +205,7 @@ async fn json_after_a_byte_order_mark_is_read_and_its_bytes_stay() {
 /// From RFC 9110, 5.5 (whitespace around a header value is not part of the value), and from proxies that repeat a
 /// header.
 #[tokio::test]
-async fn spaces_and_equal_copies_of_headers_change_nothing_and_contradictions_are_no_event() {
+async fn header_whitespace_and_duplicates_are_ignored_and_conflicting_headers_are_rejected() {
     let secret = [("secret", KEY.as_bytes())];
     let gateway = site().source("github", "github", &secret, "").serve().await;
     let body = r#"{"zen":"x"}"#;

@@ -9,7 +9,7 @@ use hookgate_tests::provider::Signed;
 use hookgate_tests::sign;
 use hookgate_tests::sign::{hmac_sha1_base64, hmac_sha256, hmac_sha256_hex};
 
-use super::{JSON, KEY, Row, context, each_is_in_the_queue, messages, post, post_hex, site};
+use super::{JSON, KEY, Row, assert_all_queued, context, messages, post, post_hex, site};
 
 fn hour_old_millis() -> u64 {
     (sign::now() - 3600) * 1000
@@ -90,7 +90,7 @@ fn recharge() -> Row {
         "t={at},v1={}",
         hmac_sha256_hex(KEY, &[format!("{at}.{{}}").as_bytes()])
     );
-    let of = |topic| {
+    let for_topic = |topic| {
         post(
             "recharge",
             &[
@@ -102,7 +102,7 @@ fn recharge() -> Row {
     };
     let from =
         "docs.getrecharge.com: signatures count for two days; a body does not name its topic";
-    let deliveries = ["charge/paid", "charge/updated"].map(of).into();
+    let deliveries = ["charge/paid", "charge/updated"].map(for_topic).into();
     Row::new(from, "recharge", KEY, deliveries)
 }
 
@@ -156,7 +156,7 @@ async fn only_a_source_with_basic_credentials_requests_them() {
         let challenge = reply
             .headers
             .get("www-authenticate")
-            .map(|it| it.to_str().unwrap());
+            .map(|item| item.to_str().unwrap());
         assert_eq!((reply.status.as_u16(), challenge), (401, expected));
     }
     gateway.terminate().await.unwrap();
@@ -164,7 +164,7 @@ async fn only_a_source_with_basic_credentials_requests_them() {
 
 #[tokio::test]
 async fn real_deliveries_are_accepted_with_presets_alone() {
-    each_is_in_the_queue(&[
+    assert_all_queued(&[
         linear(),
         paymongo(),
         easypost(),
@@ -209,13 +209,16 @@ async fn a_signature_in_the_query_is_neither_content_nor_in_the_message() {
         assert_eq!((response.status, response.duplicate), expected, "{target}");
     }
     let all = gateway.queued().await;
-    let queries: Vec<_> = all.iter().map(|it| context(it)["query"].clone()).collect();
+    let queries: Vec<_> = all
+        .iter()
+        .map(|item| context(item)["query"].clone())
+        .collect();
     assert_eq!(queries, ["shop=1", "shop=1"]);
     gateway.terminate().await.unwrap();
 }
 
 #[tokio::test]
-async fn the_id_of_cursors_delivery_names_no_event_unless_configured() {
+async fn cursors_delivery_id_is_not_the_event_id_unless_configured() {
     let secret = [("secret", KEY.as_bytes())];
     let site = site().source("plain", "cursor", &secret, "");
     let site = site.source(
@@ -247,7 +250,7 @@ fn gzip(bytes: &[u8], at: u32) -> Vec<u8> {
 
 /// From Nylas' change log of 2026-04-16: bodies may be compressed, and the compressed bytes are signed.
 #[tokio::test]
-async fn a_retry_that_is_compressed_anew_is_the_same_event() {
+async fn a_retry_that_is_compressed_again_is_the_same_event() {
     let site = site();
     let site = site.source("nylas", "nylas", &[("secret", KEY.as_bytes())], "");
     let gateway = site.serve().await;

@@ -3,12 +3,12 @@
 use hookgate_tests::assert::assert_contains;
 use hookgate_tests::provider::Signed;
 
-use super::{Row, each_is_in_the_queue, post, post_hex, site};
+use super::{Row, assert_all_queued, post, post_hex, site};
 
 const CLIENT_STATE: &str = "client-state-of-mine-0123";
 
 /// Returns a test case that sends the same delivery twice to a source with a single secret.
-fn twice(from: &'static str, name: &'static str, secret: &str, delivery: Signed) -> Row {
+fn sent_twice(from: &'static str, name: &'static str, secret: &str, delivery: Signed) -> Row {
     Row::new(from, name, secret, vec![delivery.clone(), delivery])
 }
 
@@ -17,7 +17,7 @@ fn clickup() -> Row {
     let body = br#"{"event":"folderUpdated","folder_id":"96772212","webhook_id":"7fa3ec74-69a8-4530-a251-8a13730bd204"}"#;
     let from = "developer.clickup.com/docs/webhookfolderpayloads: folderUpdated names the folder and no more";
     let delivery = post_hex("clickup", "X-Signature", KEY, body);
-    twice(from, "clickup", KEY, delivery)
+    sent_twice(from, "clickup", KEY, delivery)
 }
 
 fn dropbox() -> Row {
@@ -25,7 +25,7 @@ fn dropbox() -> Row {
     let body = br#"{"list_folder": {"accounts": ["dbid:AAH"]}, "delta": {"users": [12345678]}}"#;
     let from = "prismatic.io, example payload of Dropbox: ids of accounts only";
     let delivery = post_hex("dropbox", "X-Dropbox-Signature", KEY, body);
-    twice(from, "dropbox", KEY, delivery)
+    sent_twice(from, "dropbox", KEY, delivery)
 }
 
 fn graph_drive() -> Row {
@@ -34,7 +34,7 @@ fn graph_drive() -> Row {
     );
     let from = "microsoftgraph/microsoft-graph-docs#11776: resourceData is empty for drives";
     let delivery = post("microsoft-graph", &[], &body);
-    twice(from, "microsoft-graph", CLIENT_STATE, delivery)
+    sent_twice(from, "microsoft-graph", CLIENT_STATE, delivery)
 }
 
 fn nuvemshop() -> Row {
@@ -43,7 +43,7 @@ fn nuvemshop() -> Row {
     let from =
         "tiendanube.github.io/api-documentation/resources/webhook: store, event and id, no more";
     let delivery = post_hex("nuvemshop", "X-Linkedstore-Hmac-Sha256", KEY, body);
-    twice(from, "nuvemshop", KEY, delivery)
+    sent_twice(from, "nuvemshop", KEY, delivery)
 }
 
 fn sharepoint() -> Row {
@@ -53,7 +53,7 @@ fn sharepoint() -> Row {
     let from =
         "learn.microsoft.com/sharepoint/dev/apis/webhooks: it names the list, not what changed";
     let delivery = post("sharepoint", &[], &body);
-    twice(from, "sharepoint", CLIENT_STATE, delivery)
+    sent_twice(from, "sharepoint", CLIENT_STATE, delivery)
 }
 
 fn mollie_classic() -> Row {
@@ -66,13 +66,13 @@ fn mollie_classic() -> Row {
     Row {
         plugin: "token",
         lines: "options.token = \"query:secret\"\nrepeat = \"deliver\"",
-        ..twice(from, "mollie-classic", KEY, delivery)
+        ..sent_twice(from, "mollie-classic", KEY, delivery)
     }
 }
 
 /// Each row cites the public report that it is based on.
 #[tokio::test]
-async fn pings_of_the_same_bytes_are_each_in_the_queue() {
+async fn identical_pings_are_all_queued() {
     let rows = [
         clickup(),
         dropbox(),
@@ -81,7 +81,7 @@ async fn pings_of_the_same_bytes_are_each_in_the_queue() {
         sharepoint(),
         mollie_classic(),
     ];
-    each_is_in_the_queue(&rows).await;
+    assert_all_queued(&rows).await;
 }
 
 /// From prometheus/alertmanager#3370 and #3326: a watchdog alert is sent every minute with identical fields.
@@ -91,8 +91,8 @@ async fn check_warns_that_heartbeats_are_deduplicated_and_names_the_fix() {
     let plain = "options.token = \"header:Authorization\"\noptions.prefix = \"Bearer \"";
     let secret = [("secret", KEY.as_bytes())];
     let site = site().source("plain", "token", &secret, plain);
-    let (fine, output) = site.check().await;
-    assert!(fine, "{output}");
+    let (passed, output) = site.check().await;
+    assert!(passed, "{output}");
     let warning = "warning: tenants.acme.sources.plain.repeat: ";
     assert_contains(&output, warning);
     assert_contains(&output, "\"deliver\"");
@@ -112,7 +112,7 @@ async fn check_warns_that_heartbeats_are_deduplicated_and_names_the_fix() {
         lines: "options.token = \"header:Authorization\"\noptions.prefix = \"Bearer \"\nrepeat = \"deliver\"",
         deliveries: vec![heartbeat.clone(), heartbeat.clone(), heartbeat],
     };
-    each_is_in_the_queue(&[switch]).await;
+    assert_all_queued(&[switch]).await;
 }
 
 /// From prismatic.io's example Dropbox payload. A setting that has no effect for this provider must be harmless.
@@ -121,6 +121,6 @@ async fn a_content_ttl_of_a_second_is_accepted() {
     let key: &[u8] = b"app-secret-of-0123456789";
     let lines = "content_ttl = \"1s\"";
     let site = site().source("dropbox", "dropbox", &[("secret", key)], lines);
-    let (fine, output) = site.check().await;
-    assert!(fine, "{output}");
+    let (passed, output) = site.check().await;
+    assert!(passed, "{output}");
 }

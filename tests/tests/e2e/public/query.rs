@@ -17,7 +17,7 @@ fn is_about(message: &Value, description: &str) -> bool {
 /// From Vonage's documentation of inbound SMS, and twilio/twilio-node#1068: a GET webhook carries all its data in the
 /// query.
 #[tokio::test]
-async fn deliveries_by_get_are_known_by_their_query_and_bring_it_to_the_queue() {
+async fn get_deliveries_are_identified_by_their_query_and_queued_with_it() {
     let token = "options.token = \"query:secret\"";
     let url = "https://hooks.example.test/in/acme/twilio";
     let site = site().source("token", "token", &[("secret", KEY.as_bytes())], token);
@@ -87,7 +87,7 @@ async fn a_query_of_thirty_kib_is_in_the_message_intact() {
 
 /// From mercadopago/devsite-docs#674: the body is empty, and the query contains the notification.
 #[tokio::test]
-async fn notifications_whose_content_is_their_signed_query_are_each_in_the_queue() {
+async fn notifications_whose_content_is_their_signed_query_are_all_queued() {
     let secret = [("secret", KEY.as_bytes())];
     let site = site().source("mercado-pago", "mercado-pago", &secret, "");
     let gateway = site.serve().await;

@@ -12,7 +12,7 @@ pub(super) struct RejectionLog<'a> {
 }
 
 impl<'a> RejectionLog<'a> {
-    pub(super) fn of(site: &'a Site) -> Self {
+    pub(super) fn for_site(site: &'a Site) -> Self {
         Self { site, seen: 0 }
     }
 

@@ -35,7 +35,7 @@ async fn a_secret_file_with_more_than_the_secret_verifies_or_check_names_it() {
     let (_, output) = site.check().await;
     assert!(!output.contains(SECRET), "{output}");
     let gateway = site.serve().await;
-    let mut rejections = RejectionLog::of(&site);
+    let mut rejections = RejectionLog::for_site(&site);
     for (name, _) in &files {
         let response = gateway
             .send(&github(name, SECRET, "d", r#"{"zen":"x"}"#))
@@ -97,8 +97,8 @@ async fn each_documented_form_of_a_whsec_secret_verifies_or_check_names_it() {
         let secret = [("secret", secret.as_bytes())];
         site = site.source(source, "svix", &secret, lines);
     }
-    let more = [("hex", "svix", &hexadecimal), ("stripe", "stripe", &whole)];
-    for (source, plugin, secret) in more {
+    let extra_cases = [("hex", "svix", &hexadecimal), ("stripe", "stripe", &whole)];
+    for (source, plugin, secret) in extra_cases {
         let secret = [("secret", secret.as_bytes())];
         site = site.source(source, plugin, &secret, "");
     }
@@ -116,7 +116,7 @@ async fn each_documented_form_of_a_whsec_secret_verifies_or_check_names_it() {
 
 /// From PostHog/posthog#101489 and Mailgun's page on retries: a retry carries the first attempt's signed time.
 #[tokio::test]
-async fn check_warns_where_retries_may_be_older_than_a_signature_may_be() {
+async fn check_warns_if_retries_can_exceed_the_maximum_signature_age() {
     let secret = [("secret", KEY.as_bytes())];
     let mut site = site();
     for name in ["mailgun", "calendly"] {
@@ -131,7 +131,7 @@ async fn check_warns_where_retries_may_be_older_than_a_signature_may_be() {
 
 /// From foxbytehq/laravel-xero-oauth2#54 (the response contains a body) and XeroAPI/xero-ruby#243.
 #[tokio::test]
-async fn an_intent_to_receive_of_xero_is_handled_with_nothing_and_a_forged_one_rejected() {
+async fn xeros_intent_to_receive_gets_an_empty_response_and_a_forged_one_is_rejected() {
     const SECRET: &[u8] = b"LR+QgKlbRciIPYpi65tTKLaZ3FzLLofCNEQWrRXqWXI=";
     const BODY: &[u8] = br#"{"events":[],"firstEventSequence": 0,"lastEventSequence": 0, "entropy": "WXUAMNYXPMQEDHQLSISU"}"#;
     let site = site().source("xero", "xero", &[("secret", SECRET)], "");

@@ -50,8 +50,8 @@ async fn a_large_delivery_is_accepted_where_the_limits_are_raised() {
     let secret = [("secret", KEY.as_bytes())];
     let site = Site::new(&head).source("github", "github", &secret, "");
 
-    let (fine, output) = site.check().await;
-    assert!(fine, "{output}");
+    let (passed, output) = site.check().await;
+    assert!(passed, "{output}");
     let gateway = site.serve().await;
     let body = format!(r#"{{"zen":"{}"}}"#, "x".repeat(10_000_000));
     let response = gateway.send(&github("github", KEY, "d1", &body)).await;
@@ -79,7 +79,7 @@ fn head(line: &str, body: &str, lines: &[&str]) -> Vec<u8> {
 }
 
 /// Returns a complete request with a `Content-Length` header and a body.
-fn whole(line: &str, body: &str, lines: &[&str]) -> Vec<u8> {
+fn complete_request(line: &str, body: &str, lines: &[&str]) -> Vec<u8> {
     let length = format!("Content-Length: {}", body.len());
     let lines = [lines, &[&*length]].concat();
     [head(line, body, &lines), body.into()].concat()
@@ -121,7 +121,7 @@ async fn http2(to: SocketAddr, body: String) -> u16 {
 
 /// From MicrosoftDocs/azure-docs#51296 (chunked), nginx/nginx#1115 (trailers), http-party/node-http-proxy#373.
 #[tokio::test]
-async fn unusual_shapes_of_http_bring_their_bodies_as_they_are() {
+async fn unusual_http_requests_keep_their_bodies_unchanged() {
     let (_site, gateway) = super::hmac_gateway("").await;
     let absolute = "POST http://hooks.example.test/in/acme/s HTTP/1.1";
     let upgrade = [
@@ -142,25 +142,33 @@ async fn unusual_shapes_of_http_bring_their_bodies_as_they_are() {
         (
             "Expect, body at once",
             expect.clone(),
-            whole(POST, &expect, &expecting),
+            complete_request(POST, &expect, &expecting),
         ),
         (
             "HTTP/1.0 without Host",
             old.clone(),
-            whole("POST /in/acme/s HTTP/1.0", &old, &[]),
+            complete_request("POST /in/acme/s HTTP/1.0", &old, &[]),
         ),
         (
             "absolute target",
             target.clone(),
-            whole(absolute, &target, &[HOST]),
+            complete_request(absolute, &target, &[HOST]),
         ),
-        ("empty body", String::new(), whole(POST, "", &[HOST])),
+        (
+            "empty body",
+            String::new(),
+            complete_request(POST, "", &[HOST]),
+        ),
         (
             "more slashes",
             slash.clone(),
-            whole(slashes, &slash, &[HOST]),
+            complete_request(slashes, &slash, &[HOST]),
         ),
-        ("upgrade to h2c", h2c.clone(), whole(POST, &h2c, &upgrade)),
+        (
+            "upgrade to h2c",
+            h2c.clone(),
+            complete_request(POST, &h2c, &upgrade),
+        ),
     ];
     let mut sent = Vec::new();
     for (description, body, request) in rows {

@@ -44,7 +44,7 @@ struct Totals {
     successes: usize,
     ordered_pairs: usize,
     lost: usize,
-    doubled: usize,
+    duplicated: usize,
     crashes: BTreeMap<&'static str, usize>,
     faults: BTreeMap<&'static str, usize>,
 }
@@ -56,12 +56,12 @@ impl Totals {
         self.successes += other.successes;
         self.ordered_pairs += other.ordered_pairs;
         self.lost += other.lost;
-        self.doubled += other.doubled;
-        for (sum, more) in [
+        self.duplicated += other.duplicated;
+        for (sum, addend) in [
             (&mut self.crashes, &other.crashes),
             (&mut self.faults, &other.faults),
         ] {
-            for (description, times) in more {
+            for (description, times) in addend {
                 *sum.entry(description).or_default() += times;
             }
         }
@@ -97,7 +97,7 @@ async fn whatever_breaks_every_acknowledged_event_is_queued_once_and_in_order() 
         "{seeds} runs from seed {from} in {:?}: {totals:?}",
         started.elapsed()
     );
-    setup::report_totals([totals.deliveries, totals.lost, totals.doubled]);
+    setup::report_totals([totals.deliveries, totals.lost, totals.duplicated]);
     assert!(failures.is_empty(), "\n{}", failures.join("\n"));
     assert!(
         totals.ordered_pairs as u64 >= seeds,
@@ -117,7 +117,7 @@ async fn whatever_breaks_every_acknowledged_event_is_queued_once_and_in_order() 
 
 /// Performs one run. Returns its totals and, if it failed, a description that explains how to reproduce it.
 async fn run_seed(seed: u64) -> (Totals, Option<String>) {
-    let plan = Plan::of(seed);
+    let plan = Plan::from_seed(seed);
     let crashes = format!("{:?} {:?}", plan.kind, plan.crashes);
     let mut totals = Totals::default();
     let errors = match tokio::time::timeout(DEADLINE, run(plan, &mut totals)).await {
@@ -139,7 +139,7 @@ async fn run(plan: Plan, totals: &mut Totals) -> Vec<String> {
     let crashes = plan.crashes.clone();
     let seed = plan.seed;
     let providers = Arc::new(Providers::new(plan, Arc::clone(&site)));
-    let (over, is_over) = watch::channel(false);
+    let (done, done_receiver) = watch::channel(false);
     let mut lives = JoinSet::new();
     for (number, crashes) in crashes.into_iter().enumerate() {
         let proxies = site.proxies().await;
@@ -152,18 +152,18 @@ async fn run(plan: Plan, totals: &mut Totals) -> Vec<String> {
             proxies,
             directory,
         };
-        lives.spawn(slot.live(crashes, is_over.clone()));
+        lives.spawn(slot.live(crashes, done_receiver.clone()));
     }
     let mut errors = providers.deliver_everything().await;
-    over.send_replace(true);
-    while let Some(life) = lives.join_next().await {
-        match life {
-            Ok(life) => {
-                totals.add(&life.totals);
-                errors.extend(life.errors.map(|description| {
+    done.send_replace(true);
+    while let Some(result) = lives.join_next().await {
+        match result {
+            Ok(result) => {
+                totals.add(&result.totals);
+                errors.extend(result.errors.map(|description| {
                     format!(
                         "{description}\n  log in {}",
-                        life.directory.keep().display()
+                        result.directory.keep().display()
                     )
                 }));
             }
@@ -190,17 +190,17 @@ async fn verify_queue(
     let events: Vec<_> = events
         .map(|event| (event.clone(), event.signed(site).body))
         .collect();
-    let verdict = Verdict::of(&events, &providers.seen(), &messages);
+    let verdict = Verdict::evaluate(&events, &providers.event_logs(), &messages);
     totals.events += providers.plan.events.len();
     totals.deliveries += providers.deliveries();
     totals.successes += providers
-        .seen()
+        .event_logs()
         .iter()
         .map(|seen| seen.successes)
         .sum::<usize>();
     totals.ordered_pairs += verdict.ordered_pairs;
     totals.lost += verdict.lost;
-    totals.doubled += verdict.doubled;
+    totals.duplicated += verdict.duplicated;
     errors.extend(verdict.errors);
     errors
 }
@@ -223,10 +223,10 @@ struct SlotResult {
 }
 
 impl Slot {
-    async fn live(self, crashes: Vec<Crash>, over: watch::Receiver<bool>) -> SlotResult {
+    async fn live(self, crashes: Vec<Crash>, done: watch::Receiver<bool>) -> SlotResult {
         let mut totals = Totals::default();
         let errors = self
-            .crash_repeatedly(crashes, over, &mut totals)
+            .crash_repeatedly(crashes, done, &mut totals)
             .await
             .err();
         for fired in [self.proxies.aws.fired(), self.proxies.redis.fired()].concat() {
@@ -242,13 +242,13 @@ impl Slot {
     async fn crash_repeatedly(
         &self,
         crashes: Vec<Crash>,
-        mut over: watch::Receiver<bool>,
+        mut done: watch::Receiver<bool>,
         totals: &mut Totals,
     ) -> Result<(), String> {
         let mut crashes = crashes.into_iter();
-        for life in 0.. {
+        for incarnation in 0.. {
             let crash = crashes.next();
-            let seed = self.seed << 8 | life;
+            let seed = self.seed << 8 | incarnation;
             self.proxies.aws.set(plan::faults_of_aws(seed, false));
             self.proxies.redis.set(plan::faults_of_redis(seed));
             let failpoints = crash.as_ref().map_or(String::new(), Crash::failpoints);
@@ -258,7 +258,7 @@ impl Slot {
             self.providers.gateways[self.number].send_replace(Some(gateway.ingress));
             let mut responses = self.providers.responses.subscribe();
             let target = match crash {
-                Some(Crash::AfterResponses(more)) => *responses.borrow() + more,
+                Some(Crash::AfterResponses(count)) => *responses.borrow() + count,
                 _ => usize::MAX,
             };
             tokio::select! {
@@ -269,11 +269,11 @@ impl Slot {
                     };
                     *totals.crashes.entry(point).or_default() += 1;
                 }
-                () = reaches(&mut responses, |read| *read >= target) => {
+                () = wait_until(&mut responses, |read| *read >= target) => {
                     gateway.kill().await.map_err(|error| error.to_string())?;
                     *totals.crashes.entry("sigkill").or_default() += 1;
                 }
-                () = reaches(&mut over, |over| *over) => return self.end(gateway).await,
+                () = wait_until(&mut done, |done| *done) => return self.end(gateway).await,
             }
         }
         Ok(())
@@ -297,9 +297,9 @@ impl Slot {
     }
 }
 
-/// Waits until the channel's value satisfies `is_it`, and releases the channel's lock before returning.
-async fn reaches<T>(channel: &mut watch::Receiver<T>, is_it: impl FnMut(&T) -> bool) {
-    let _ = channel.wait_for(is_it).await;
+/// Waits until the channel's value satisfies `predicate`, and releases the channel's lock before returning.
+async fn wait_until<T>(channel: &mut watch::Receiver<T>, predicate: impl FnMut(&T) -> bool) {
+    let _ = channel.wait_for(predicate).await;
 }
 
 fn name(fault: &Fault) -> &'static str {
@@ -310,6 +310,6 @@ fn name(fault: &Fault) -> &'static str {
         Fault::CutBefore => "cut before",
         Fault::CutAfter => "cut after it was applied",
         Fault::Blackhole => "blackhole",
-        Fault::Answer(_) => "error",
+        Fault::Respond(_) => "error",
     }
 }

@@ -48,7 +48,7 @@ async fn copies(kind: StoreKind) {
 }
 
 #[tokio::test]
-async fn of_many_copies_at_two_gateways_one_is_accepted() {
+async fn one_of_many_copies_at_two_gateways_is_accepted() {
     for kind in StoreKind::ALL {
         copies(kind).await;
     }

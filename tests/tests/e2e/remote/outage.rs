@@ -50,9 +50,9 @@ async fn store_is_down_and_forwarded(kind: StoreKind) {
     proxies.break_store(Plan::always(Fault::CutBefore));
     let first = node.deliver(&site.letter("l-1", "c-1")).await;
     assert_eq!((first.status, first.duplicate), (202, false), "{kind:?}");
-    let again = node.deliver(&site.letter("l-1", "c-1")).await;
+    let retry_response = node.deliver(&site.letter("l-1", "c-1")).await;
     assert_eq!(
-        (again.status, again.duplicate),
+        (retry_response.status, retry_response.duplicate),
         (200, true),
         "{kind:?}: known here, unsettled as it is"
     );
@@ -64,9 +64,9 @@ async fn store_is_down_and_forwarded(kind: StoreKind) {
             == Some("accepted")
     })
     .await;
-    let elsewhere = other.deliver(&site.letter("l-1", "c-1")).await;
+    let other_response = other.deliver(&site.letter("l-1", "c-1")).await;
     assert_eq!(
-        (elsewhere.status, &elsewhere.body),
+        (other_response.status, &other_response.body),
         (200, &first.body),
         "{kind:?}"
     );
@@ -178,18 +178,18 @@ async fn starts_during_outage(kind: StoreKind, breaks: fn(&Proxies)) {
     breaks(&proxies);
     let directory = site.directory(&proxies.endpoints(), "");
     let node = site.node_in(directory, "").await;
-    let troubles = async || {
+    let problems = async || {
         node.gateway.readiness().await["troubles"]
             .as_array()
             .map_or(0, Vec::len)
     };
     assert!(
-        troubles().await > 0,
+        problems().await > 0,
         "{kind:?}: {}",
         node.gateway.readiness().await
     );
     proxies.recover();
-    until("it is without trouble", async || troubles().await == 0).await;
+    until("it is without trouble", async || problems().await == 0).await;
     let accepted = node
         .deliver_until_accepted(&site.letter("l-1", "c-1"))
         .await;
@@ -209,20 +209,20 @@ async fn unresponsive_backends_block_neither_startup_nor_later_probes() {
     every_kind(backends_are_silent).join_all().await;
 }
 
-async fn store_fails_its_trial(kind: StoreKind) {
+async fn store_fails_its_probe(kind: StoreKind) {
     starts_during_outage(kind, |proxies| {
         let cut = Plan::always(Fault::CutBefore);
         match proxies.kind {
             StoreKind::DynamoDb => proxies.break_store(cut),
-            _ => proxies.break_store(cut.on("EVALSHA").on("EVAL")),
+            _ => proxies.break_store(cut.for_operation("EVALSHA").for_operation("EVAL")),
         }
     })
     .await;
 }
 
 #[tokio::test]
-async fn a_connection_that_is_cut_while_the_store_is_tried_rejects_no_start() {
-    every_kind(store_fails_its_trial).join_all().await;
+async fn a_disconnect_during_the_store_probe_does_not_prevent_startup() {
+    every_kind(store_fails_its_probe).join_all().await;
 }
 
 /// The store grants a claim, but its response is lost. The retried claim must be recognized as belonging to the same
@@ -237,6 +237,6 @@ async fn claim_response_is_lost(kind: StoreKind) {
 }
 
 #[tokio::test]
-async fn a_claim_whose_response_was_lost_is_the_deliverys_own() {
+async fn a_delivery_still_owns_its_claim_after_a_lost_response() {
     every_kind(claim_response_is_lost).join_all().await;
 }

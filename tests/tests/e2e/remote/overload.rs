@@ -26,7 +26,7 @@ use super::site::{Endpoints, Message, RemoteSite, StoreKind};
 const CONNECTIONS: usize = 100;
 
 /// The amount by which a gateway's memory may grow after warm-up.
-const MORE_MEMORY: usize = 64 << 20;
+const MAX_MEMORY_GROWTH: usize = 64 << 20;
 
 /// The timeout for thousands of requests. It demands no rate that a busy machine would miss.
 const LOAD_DEADLINE: Duration = Duration::from_mins(5);
@@ -64,14 +64,14 @@ impl Run {
 /// Consumes much more slowly than deliveries are offered, whatever the machine's speed, so that the queue only
 /// occasionally has capacity.
 async fn consume(site: Arc<RemoteSite>, run: Arc<Run>) -> Vec<Message> {
-    let mut taken = Vec::new();
+    let mut received = Vec::new();
     while run.should_continue() {
         if run.is_overloaded() {
-            taken.extend(site.take(5).await);
+            received.extend(site.receive_messages(5).await);
         }
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
-    taken
+    received
 }
 
 /// The responses that one connection received.
@@ -84,8 +84,8 @@ struct BurstResult {
 
 impl BurstResult {
     fn add(&mut self, other: Self) {
-        for (sum, more) in [(&mut self.new, other.new), (&mut self.known, other.known)] {
-            for (status, times) in more {
+        for (sum, addend) in [(&mut self.new, other.new), (&mut self.known, other.known)] {
+            for (status, times) in addend {
                 *sum.entry(status).or_default() += times;
             }
         }
@@ -189,9 +189,9 @@ async fn overload_gets_retry_responses_and_loses_no_acknowledged_event() {
         }
         max = max.max(node.gateway.memory().expect("its memory"));
     }
-    let more = max - before;
+    let additional = max - before;
     eprintln!(
-        "{seconds} s: new {:?}, known {:?}, {more} bytes more",
+        "{seconds} s: new {:?}, known {:?}, {additional} bytes more",
         herd.new, herd.known
     );
     let offered: usize = herd.new.values().sum();
@@ -212,7 +212,10 @@ async fn overload_gets_retry_responses_and_loses_no_acknowledged_event() {
         "{:?}",
         herd.known
     );
-    assert!(more < MORE_MEMORY, "{more} bytes more than before");
+    assert!(
+        additional < MAX_MEMORY_GROWTH,
+        "{additional} bytes more than before"
+    );
 
     let mut queued = consumer.await.expect("the consumer");
     queued.extend(site.messages().await);
@@ -238,8 +241,8 @@ fn queued_once<'a>(accepted: &[String], queued: impl Iterator<Item = &'a str>) {
         .filter(|id| !times.contains_key(id.as_str()))
         .collect();
     assert!(lost.is_empty(), "lost: {lost:?}");
-    let doubled: Vec<_> = times.iter().filter(|(_, times)| **times > 1).collect();
-    assert!(doubled.is_empty(), "doubled: {doubled:?}");
+    let duplicated: Vec<_> = times.iter().filter(|(_, times)| **times > 1).collect();
+    assert!(duplicated.is_empty(), "doubled: {duplicated:?}");
 }
 
 /// The number of events of each kind.
@@ -324,24 +327,24 @@ async fn herd_after_an_outage(kind: StoreKind) {
     let both = || settled.iter().chain(&lapsed).cloned();
     let everything: Vec<_> = (0..COPIES).flat_map(|_| both()).collect();
     let responses = all_at_once(&site, next.gateway.ingress, &everything).await;
-    let more = next
+    let additional = next
         .gateway
         .memory()
         .expect("its memory")
         .saturating_sub(before);
     assert!(
-        more < MORE_MEMORY,
-        "{kind:?}: {more} bytes more than before"
+        additional < MAX_MEMORY_GROWTH,
+        "{kind:?}: {additional} bytes more than before"
     );
     let firsts: Vec<_> = responses
         .iter()
         .filter(|(_, duplicate)| !duplicate)
         .collect();
-    let of: HashSet<_> = firsts.iter().map(|(id, _)| id.as_str()).collect();
-    assert_eq!(firsts.len(), of.len(), "{kind:?}: one 202 each");
+    let first_ids: HashSet<_> = firsts.iter().map(|(id, _)| id.as_str()).collect();
+    assert_eq!(firsts.len(), first_ids.len(), "{kind:?}: one 202 each");
     assert!(
-        of.iter().all(|id| id.starts_with("lapsed")),
-        "{kind:?}: {of:?}"
+        first_ids.iter().all(|id| id.starts_with("lapsed")),
+        "{kind:?}: {first_ids:?}"
     );
     let queued = site.messages().await;
     queued_once(

@@ -95,14 +95,16 @@ impl Proxies {
     pub fn break_store(&self, plan: Plan) {
         const CALLS: [&str; 4] = ["PutItem", "UpdateItem", "GetItem", "DeleteItem"];
         match self.kind {
-            StoreKind::DynamoDb => self.aws.set(CALLS.into_iter().fold(plan, Plan::on)),
+            StoreKind::DynamoDb => self
+                .aws
+                .set(CALLS.into_iter().fold(plan, Plan::for_operation)),
             StoreKind::Redis | StoreKind::RedisCluster => self.redis.set(plan),
         }
     }
 
     /// Applies a fault plan to the sends to the queue.
     pub fn break_queue(&self, plan: Plan) {
-        self.aws.set(plan.on("SendMessageBatch"));
+        self.aws.set(plan.for_operation("SendMessageBatch"));
     }
 
     /// Stops injecting faults.
@@ -212,8 +214,8 @@ impl RemoteSite {
         }
     }
 
-    /// Creates a gateway directory whose configuration has the lines `more`, followed by both sources.
-    pub fn directory(&self, endpoints: &Endpoints, more: &str) -> TempDir {
+    /// Creates a gateway directory whose configuration has the lines `extra_config`, followed by both sources.
+    pub fn directory(&self, endpoints: &Endpoints, extra_config: &str) -> TempDir {
         let store = match self.kind {
             StoreKind::DynamoDb => {
                 "[store]\nkind = \"dynamodb\"\ndynamodb.table = \"claims\"\n".to_owned()
@@ -237,7 +239,7 @@ impl RemoteSite {
             // Longer timeouts would change this default.
             letters += "in_flight = \"wait\"\n";
         }
-        let config = setup::head() + &backends + more + &orders + &letters;
+        let config = setup::head() + &backends + extra_config + &orders + &letters;
 
         let directory = setup::configured(&config);
         letters::add_plugin(directory.path());
@@ -323,7 +325,7 @@ impl RemoteSite {
     pub async fn messages(&self) -> Vec<Message> {
         let mut all = Vec::new();
         loop {
-            let some = self.take(10).await;
+            let some = self.receive_messages(10).await;
             if some.is_empty() {
                 all.sort_by_key(|message: &Message| message.position);
                 return all;
@@ -333,7 +335,7 @@ impl RemoteSite {
     }
 
     /// Removes up to `limit` messages from the queue. The SQS limit is ten.
-    pub async fn take(&self, limit: i32) -> Vec<Message> {
+    pub async fn receive_messages(&self, limit: i32) -> Vec<Message> {
         let received = self
             .client
             .receive_message()
@@ -361,15 +363,18 @@ impl RemoteSite {
 
 fn read(message: &aws_sdk_sqs::types::Message) -> Message {
     let system = message.attributes.as_ref().expect("system attributes");
-    let own: HashMap<&str, &str> = message
+    let attributes: HashMap<&str, &str> = message
         .message_attributes
         .iter()
         .flatten()
         .filter_map(|(name, value)| Some((name.as_str(), value.string_value()?)))
         .collect();
-    let source = own["ce-source"].rsplit('/').next().unwrap_or_default();
-    let head: Value = serde_json::from_str(own["hookgate"]).expect("JSON");
-    let id = head["id"].as_str().unwrap_or(own["ce-id"]);
+    let source = attributes["ce-source"]
+        .rsplit('/')
+        .next()
+        .unwrap_or_default();
+    let head: Value = serde_json::from_str(attributes["hookgate"]).expect("JSON");
+    let id = head["id"].as_str().unwrap_or(attributes["ce-id"]);
     Message {
         position: system[&MessageSystemAttributeName::SequenceNumber]
             .parse()

@@ -66,7 +66,7 @@ async fn stopped_past_its_lease(kind: StoreKind, point: FailPoint) {
     stale.gateway.until_suspended().await;
     let stopped = Moment::now();
     // The other gateway tells the provider to retry until the lease expires.
-    let taken = other.deliver_until_accepted(&signed).await;
+    let takeover = other.deliver_until_accepted(&signed).await;
     until("the claim is settled", async || {
         site.state(other.directory.path(), "letters/l-1")
             .await
@@ -97,7 +97,7 @@ async fn stopped_past_its_lease(kind: StoreKind, point: FailPoint) {
     // The resumed gateway returns its own response until it has settled, and from then on the response that was settled
     // first.
     until("the first settlement wins", async || {
-        stale.deliver_until_accepted(&signed).await.body == taken.body
+        stale.deliver_until_accepted(&signed).await.body == takeover.body
     })
     .await;
     stale.gateway.stop().await;
@@ -130,7 +130,7 @@ async fn a_stopped_owner_sends_nothing_late_and_releases_nobody_elses_claim() {
 }
 
 /// Slightly longer than the five-minute deduplication window of SQS.
-const WINDOW_AND_MORE: Duration = Duration::from_secs(302);
+const PAST_DEDUP_WINDOW: Duration = Duration::from_secs(302);
 
 /// The gateway is killed between sending and settling. Its successor cannot know about the send, so it flags its own
 /// message as a possible duplicate.
@@ -144,10 +144,10 @@ async fn killed_then_taken_over_after_the_window(kind: StoreKind) {
         "nobody is left to answer"
     );
     killed.gateway.wait().await.expect("it was killed");
-    tokio::time::sleep(WINDOW_AND_MORE).await;
+    tokio::time::sleep(PAST_DEDUP_WINDOW).await;
     let other = site.node(&site.direct(), "").await;
-    let taken = other.deliver(&site.letter("l-1", "c-1")).await;
-    assert_eq!(taken.status, 202, "{kind:?}");
+    let takeover = other.deliver(&site.letter("l-1", "c-1")).await;
+    assert_eq!(takeover.status, 202, "{kind:?}");
     let messages = site.messages().await;
     let flags: Vec<_> = messages
         .iter()
@@ -168,10 +168,10 @@ async fn stopped_for_longer_than_the_window(kind: StoreKind) {
     });
     stale.gateway.until_suspended().await;
     let other = site.node(&site.direct(), "").await;
-    let taken = other
+    let takeover = other
         .deliver_until_accepted(&site.letter("l-1", "c-1"))
         .await;
-    tokio::time::sleep(WINDOW_AND_MORE).await;
+    tokio::time::sleep(PAST_DEDUP_WINDOW).await;
     proxies.break_queue(Plan::always(Fault::Delay(Duration::ZERO)));
     stale
         .gateway
@@ -181,7 +181,7 @@ async fn stopped_for_longer_than_the_window(kind: StoreKind) {
     let again = stale
         .deliver_until_accepted(&site.letter("l-1", "c-1"))
         .await;
-    assert_eq!(again.body, taken.body, "{kind:?}");
+    assert_eq!(again.body, takeover.body, "{kind:?}");
     stale.gateway.stop().await;
     assert_eq!(
         proxies.aws.fired(),

@@ -17,9 +17,13 @@ async fn story(kind: StoreKind) {
 
     let first = node.deliver(&site.letter("l-1", "c-1")).await;
     assert_eq!((first.status, first.duplicate), (202, false), "{kind:?}");
-    let again = node.deliver(&site.letter("l-1", "c-1")).await;
-    assert_eq!((again.status, again.duplicate), (200, true), "{kind:?}");
-    assert_eq!(first.body, again.body, "{kind:?}");
+    let retry_response = node.deliver(&site.letter("l-1", "c-1")).await;
+    assert_eq!(
+        (retry_response.status, retry_response.duplicate),
+        (200, true),
+        "{kind:?}"
+    );
+    assert_eq!(first.body, retry_response.body, "{kind:?}");
     assert_eq!(
         node.deliver(&site.order("o-1", "c-1")).await.status,
         202,
@@ -39,8 +43,12 @@ async fn story(kind: StoreKind) {
     );
     let second = node.deliver(&site.letter("l-1", "c-1")).await;
     assert_eq!((second.status, second.duplicate), (202, false), "{kind:?}");
-    let again = node.deliver(&site.letter("l-1", "c-1")).await;
-    assert_eq!((again.status, &again.body), (200, &second.body), "{kind:?}");
+    let retry_response = node.deliver(&site.letter("l-1", "c-1")).await;
+    assert_eq!(
+        (retry_response.status, &retry_response.body),
+        (200, &second.body),
+        "{kind:?}"
+    );
     node.gateway.stop().await;
 
     let messages = site.messages().await;
@@ -68,7 +76,7 @@ async fn story(kind: StoreKind) {
 }
 
 #[tokio::test]
-async fn an_event_is_delivered_known_forgotten_and_sent_once_more() {
+async fn an_event_is_delivered_deduplicated_forgotten_and_sent_again() {
     for kind in StoreKind::ALL {
         story(kind).await;
     }

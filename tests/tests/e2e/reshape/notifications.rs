@@ -15,13 +15,15 @@ use crate::worker::create_table;
 
 const GUIDE: &str = include_str!("../../../../docs/guides/failures.md");
 const SUBSCRIBE: &str = "type = 'hookgate.*'";
-const IMPATIENT: &str = "notify_after = '1s'\nbreaker_failures = 2\nbreaker_rest = '300ms'";
+const FAST_NOTIFY_SETTINGS: &str =
+    "notify_after = '1s'\nbreaker_failures = 2\nbreaker_rest = '300ms'";
 
 /// Waits for `count` notifications, and asserts that no other follows within `notify_after` and one check for incidents.
 async fn exactly(site: &AppSite, name: &str, count: usize) -> Vec<Value> {
     let expected = received(site, name, count).await;
-    let more = tokio::time::timeout(Duration::from_secs(3), received(site, name, count + 1)).await;
-    assert!(more.is_err(), "{:?}", bodies(&requests(site, name)));
+    let additional =
+        tokio::time::timeout(Duration::from_secs(3), received(site, name, count + 1)).await;
+    assert!(additional.is_err(), "{:?}", bodies(&requests(site, name)));
     bodies(&expected)
 }
 
@@ -42,7 +44,7 @@ async fn the_guide_triggers_and_resolves_one_pagerduty_alert_across_a_restart() 
         "pager",
     );
     let pager = replaced(&pager, "env:PAGERDUTY_KEY", "env:SECRET");
-    let app = served_by(&server, &routed("app", IMPATIENT, ""));
+    let app = served_by(&server, &routed("app", FAST_NOTIFY_SETTINGS, ""));
     let site = AppSite::new(&[QUICK_RETRIES, &pager, &app]).await;
     let gateway = site.serve().await;
     send(&gateway, "a1", json!({})).await;
@@ -76,7 +78,7 @@ async fn has_failed(worker: &Worker) -> bool {
 /// Runs an outage that two workers see. `account` is their account in the AWS emulator.
 async fn two_workers_notify_once(parking: &str, account: &str) {
     let (server, response) = MockServer::switchable(503).await;
-    let app = served_by(&server, &routed("app", IMPATIENT, ""));
+    let app = served_by(&server, &routed("app", FAST_NOTIFY_SETTINGS, ""));
     let ops = routed("ops", "", SUBSCRIBE);
     let site = AppSite::new(&[
         QUICK_RETRIES,
@@ -166,7 +168,7 @@ async fn notifications_reach_only_their_subscribers_and_cause_no_others() {
         &redirected(blocks(GUIDE, "toml")[1], "env:SLACK_URL", "slack"),
         &routed("archive", "", "type = '*'"),
         &served_by(&rejecting, &routed("rejecting", "", SUBSCRIBE)),
-        &served_by(&down, &routed("down", IMPATIENT, SUBSCRIBE)),
+        &served_by(&down, &routed("down", FAST_NOTIFY_SETTINGS, SUBSCRIBE)),
     ])
     .await;
     let gateway = site.serve().await;
@@ -186,11 +188,11 @@ async fn notifications_reach_only_their_subscribers_and_cause_no_others() {
         ("acme", "hookgate.key.parked", "event_id", "a1"),
         ("beta", "hookgate.source.rejecting", "source", "orders"),
     ] {
-        let own = bodies(&received(&site, tenant, 1).await);
-        assert_eq!(own.len(), 1, "{own:?}");
-        assert_eq!(own[0]["type"], kind);
-        assert_eq!(own[0]["tenant"], tenant);
-        assert_contains(own[0][field].as_str().unwrap(), value);
+        let tenant_bodies = bodies(&received(&site, tenant, 1).await);
+        assert_eq!(tenant_bodies.len(), 1, "{tenant_bodies:?}");
+        assert_eq!(tenant_bodies[0]["type"], kind);
+        assert_eq!(tenant_bodies[0]["tenant"], tenant);
+        assert_contains(tenant_bodies[0][field].as_str().unwrap(), value);
     }
     assert_eq!(ids(&received(&site, "archive", 2).await), ["a1", "a2"]);
 }

@@ -7,10 +7,10 @@ use super::*;
 const GUIDE: &str = include_str!("../../../../docs/guides/filters.md");
 
 /// Returns a site whose destination `app` fetches `/ID` from `api`.
-async fn fetching_from(api: &MockServer, more: &str) -> AppSite {
+async fn fetching_from(api: &MockServer, extra_config: &str) -> AppSite {
     let refetch = format!(
         "[destinations.app.refetch]\nurl = 'http://{}/{{{{ event.id }}}}'\nallow_private = true\n\
-         breaker_rest = '200ms'\n{more}",
+         breaker_rest = '200ms'\n{extra_config}",
         api.address
     );
     AppSite::new(&[QUICK_RETRIES, &routed("app", &refetch, "")]).await

@@ -189,7 +189,7 @@ async fn a_new_transform_is_built_tested_reloaded_and_limited() {
     );
 
     // The stack of a new crate is enough for the deepest value that serde_json parses.
-    let deep = (0..126).fold(json!(1), |inner, _| json!({ "a": inner }));
-    send(&gateway, "a4", json!([deep])).await;
-    assert_eq!(bodies(&received(&site, "app", 6).await)[5], deep);
+    let deeply_nested = (0..126).fold(json!(1), |inner, _| json!({ "a": inner }));
+    send(&gateway, "a4", json!([deeply_nested])).await;
+    assert_eq!(bodies(&received(&site, "app", 6).await)[5], deeply_nested);
 }

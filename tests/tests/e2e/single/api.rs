@@ -53,7 +53,7 @@ fn global(application: &Application) -> String {
 struct Client(SocketAddr);
 
 impl Client {
-    fn of(gateway: &Gateway) -> Self {
+    fn for_gateway(gateway: &Gateway) -> Self {
         Self(gateway.api.unwrap())
     }
 
@@ -129,7 +129,7 @@ async fn a_tenant_is_onboarded_changed_and_kept_across_a_crash() {
     let second = Application::start().await;
     let site = site_with("[worker]\nvisibility = '3s'\n");
     let gateway = site.serve().await;
-    let client = Client::of(&gateway);
+    let client = Client::for_gateway(&gateway);
     assert_eq!(status(&gateway, "acme/orders", SECRET, "a0").await, 404);
     client.onboard("acme", &first).await;
     let source = client.get("tenants/acme/sources/orders").await;
@@ -177,7 +177,7 @@ async fn a_tenant_is_onboarded_changed_and_kept_across_a_crash() {
     )
     .await;
 
-    Client::of(&gateway)
+    Client::for_gateway(&gateway)
         .expect("DELETE tenants/acme/sources/orders", json!({}), 204)
         .await;
     assert_eq!(status(&gateway, "acme/orders", SECRET, "a5").await, 404);
@@ -193,10 +193,10 @@ async fn a_tenant_is_onboarded_changed_and_kept_across_a_crash() {
 }
 
 #[tokio::test]
-async fn errors_have_the_words_of_check() {
+async fn api_errors_have_the_same_text_as_check() {
     let site = site_with("");
     let gateway = site.serve().await;
-    let client = Client::of(&gateway);
+    let client = Client::for_gateway(&gateway);
     client.create("acme", json!({})).await;
     for (path, body, section) in [
         (
@@ -282,7 +282,7 @@ async fn the_catalogue_has_enough_to_create_a_source_and_limits_apply() {
         "destinations = false\ningress_url = 'https://hooks.example.com/'\n[limits]\nmax_body = '1KiB'\n",
     );
     let gateway = site.serve().await;
-    let client = Client::of(&gateway);
+    let client = Client::for_gateway(&gateway);
     assert!(
         client.get("providers").await["items"]
             .as_array()

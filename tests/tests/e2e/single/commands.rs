@@ -243,7 +243,7 @@ async fn migrate_prepares_a_database_for_a_tenants_destination_and_for_parking()
     until_drained(&gateway).await;
     assert_eq!(
         database
-            .ask("SELECT destination FROM hookgate.processed_events")
+            .query("SELECT destination FROM hookgate.processed_events")
             .await,
         "acme/inbox"
     );
@@ -266,16 +266,16 @@ async fn idle_database_destinations_keep_no_connections() {
     site.run("migrate", 0).await;
     let old = "INSERT INTO hookgate.processed_events (destination, effect, processed_at) \
         SELECT 't' || n || '/inbox', 'old', now() - interval '1 year' FROM generate_series(0, 19) n";
-    database.ask(old).await;
+    database.query(old).await;
     let _gateway = site.serve().await;
     let rows = "SELECT count(*) FROM hookgate.processed_events";
     until("every destination is pruned", async || {
-        database.ask(rows).await == "0"
+        database.query(rows).await == "0"
     })
     .await;
     let connections = "SELECT count(*) FROM pg_stat_activity WHERE datname = current_database() AND application_name = 'hookgate-worker'";
     until("the connections are closed", async || {
-        database.ask(connections).await == "0"
+        database.query(connections).await == "0"
     })
     .await;
 }

@@ -22,7 +22,7 @@ pub(super) fn in_postgres(url: &str) -> String {
 }
 
 impl SingleSite {
-    async fn found(&self, filter: &str) -> Vec<String> {
+    async fn search_ids(&self, filter: &str) -> Vec<String> {
         let page = self.json(format!("history search {filter}").trim()).await;
         page["events"]
             .as_array()
@@ -34,7 +34,7 @@ impl SingleSite {
     }
 
     /// Waits until a search finds exactly these events.
-    pub(super) async fn finds(&self, filter: &str, ids: &[&str]) {
+    pub(super) async fn until_found(&self, filter: &str, ids: &[&str]) {
         let arguments = format!("history search {filter}");
         let is_open = async || {
             let mut command = gateway::command(self.path());
@@ -42,7 +42,7 @@ impl SingleSite {
             cli::run(&mut command).await.code == Some(0)
         };
         until(&format!("`{filter}` finds {ids:?}"), async || {
-            is_open().await && self.found(filter).await == ids
+            is_open().await && self.search_ids(filter).await == ids
         })
         .await;
     }
@@ -89,21 +89,22 @@ async fn a_timeline_follows_an_event_through_parking_and_survives_a_kill() {
         for id in ["a1", "a2", "b1", "c1"] {
             send(&gateway, "acme", id).await;
         }
-        site.finds("--state parked", &["a1", "b1"]).await;
-        site.finds("--state waiting --destination acme/app", &["a2"])
+        site.until_found("--state parked", &["a1", "b1"]).await;
+        site.until_found("--state waiting --destination acme/app", &["a2"])
             .await;
         let webhook = setup::order("acme/orders", SECRET, "a1", "a", "");
         gateway.assert_status(&webhook, 200).await;
-        assert_eq!(site.found("--field /customer=a").await, ["a1", "a2"]);
+        assert_eq!(site.search_ids("--field /customer=a").await, ["a1", "a2"]);
         assert_eq!(
-            site.found("--key acme.orders.b --since 1h --tenant ACME")
+            site.search_ids("--key acme.orders.b --since 1h --tenant ACME")
                 .await,
             ["b1"]
         );
 
         application.mock.recover();
         site.run("parked replay --key acme.orders.a", 0).await;
-        site.finds("--state delivered", &["a1", "a2", "c1"]).await;
+        site.until_found("--state delivered", &["a1", "a2", "c1"])
+            .await;
         send(&gateway, "acme", "d1").await;
         gateway.until_dequeued().await;
         gateway.kill().await.unwrap();
@@ -128,7 +129,7 @@ async fn a_timeline_follows_an_event_through_parking_and_survives_a_kill() {
 
         site.run("parked drop --all --who operator --reason obsolete", 0)
             .await;
-        assert_eq!(site.found("--state dropped").await, ["b1"]);
+        assert_eq!(site.search_ids("--state dropped").await, ["b1"]);
         site.expect("history show b1", 0, "removed by operator: obsolete")
             .await;
         assert_eq!(site.run("history erase a1", 0).await, "erased 1 event\n");
@@ -148,10 +149,10 @@ async fn a_timeline_follows_an_event_through_parking_and_survives_a_kill() {
 }
 
 /// Returns a source whose body can be anything.
-pub(super) fn source(name: &str, more: &str) -> String {
+pub(super) fn source(name: &str, extra_config: &str) -> String {
     format!(
         "[tenants.acme.sources.{name}]\nplugin = 'hmac'\nsecrets.secret = ['env:SECRET']\n\
-         options.header = 'X-Proof'\noptions.id = 'header:X-Id'\n{more}\n"
+         options.header = 'X-Proof'\noptions.id = 'header:X-Id'\n{extra_config}\n"
     )
 }
 
@@ -197,7 +198,7 @@ async fn bodies_are_exact_and_escaped_and_secrets_are_left_out() {
         TOKEN,
     );
     gateway.assert_status(&webhook, 202).await;
-    site.finds("--state delivered", &["binary", "text", "private", "token"])
+    site.until_found("--state delivered", &["binary", "text", "private", "token"])
         .await;
     assert!(
         echo.requests()
@@ -307,7 +308,7 @@ async fn events_are_delivered_while_the_store_is_unusable_and_the_gap_is_reporte
         gateway.assert_metric("hookgate_history_behind", 1).await;
 
         assert!(site.reload(&gateway, &(tenant + &repaired)).await);
-        site.finds("--state delivered", &["a1", "a2"]).await;
+        site.until_found("--state delivered", &["a1", "a2"]).await;
         recovers_with_a_gap(&site, &gateway).await;
         assert!(
             !site
@@ -333,7 +334,7 @@ async fn a_separate_worker_records_the_events_that_the_gateway_did_not() {
     send(&gateway, "acme", "a1").await;
     assert!(site.reload(&gateway, &(gateway_only + SQLITE)).await);
     send(&gateway, "acme", "a2").await;
-    site.finds("--state queued", &["a2"]).await;
+    site.until_found("--state queued", &["a2"]).await;
 
     site.write(
         "worker.toml",
@@ -344,7 +345,7 @@ async fn a_separate_worker_records_the_events_that_the_gateway_did_not() {
         ),
     );
     let _worker = Worker::start(site.path(), &ENVIRONMENT).await.unwrap();
-    site.finds("--state delivered", &["a1", "a2"]).await;
+    site.until_found("--state delivered", &["a1", "a2"]).await;
     site.expect("history show a1", 0, r#""id": "a1""#).await;
 }
 
@@ -355,7 +356,7 @@ async fn follow_prints_each_new_event_once_and_a_backup_has_them() {
     for id in ["a1", "a2"] {
         send(&gateway, "acme", id).await;
     }
-    site.finds("", &["a1", "a2"]).await;
+    site.until_found("", &["a1", "a2"]).await;
     let mut command = gateway::command(site.path());
     command
         .args(["history", "search", "--follow", "--json", "--limit", "1"])
@@ -376,16 +377,16 @@ async fn follow_prints_each_new_event_once_and_a_backup_has_them() {
         send(&gateway, "acme", next).await;
     }
     let all = ["a1", "a2", "a3", "a4", "a5"];
-    site.finds("", &all).await;
+    site.until_found("", &all).await;
     site.expect("backup copy", 0, "history: 5 events").await;
     site.configure("[history]\npath = 'copy/history'\n");
-    assert_eq!(site.found("").await, all);
+    assert_eq!(site.search_ids("").await, all);
 }
 
 #[tokio::test]
 async fn check_names_mistakes_in_the_settings() {
     let source = setup::orders("acme", "orders", "SECRET");
-    for (more, code, part) in [
+    for (extra_config, code, part) in [
         (
             "search = ['customer']\n[history]",
             78,
@@ -401,7 +402,7 @@ async fn check_names_mistakes_in_the_settings() {
         ),
     ] {
         assert_contains(
-            &SingleSite::new(&format!("{source}{more}\n"))
+            &SingleSite::new(&format!("{source}{extra_config}\n"))
                 .run("check --offline", code)
                 .await,
             part,
@@ -431,21 +432,21 @@ async fn waiting_events_follow_changes_of_the_routes() {
         send(&gateway, tenant, id).await;
     }
     gateway.until_dequeued().await;
-    assert_eq!(site.found("--state waiting").await, ["a1", "b1"]);
+    assert_eq!(site.search_ids("--state waiting").await, ["a1", "b1"]);
     let changed = destinations
         .replacen("to = ['app']", "to = ['new']", 1)
         .replace("to = ['app']", "to = []");
     assert!(site.reload(&gateway, &changed).await);
-    site.finds("--state delivered --destination new", &["a1"])
+    site.until_found("--state delivered --destination new", &["a1"])
         .await;
-    site.finds("--state rerouted --destination acme/app", &["a1"])
+    site.until_found("--state rerouted --destination acme/app", &["a1"])
         .await;
     // No other destination has taken the place of `beta/app`, so only an operator's retry applies `to = []`.
-    assert_eq!(site.found("--state waiting").await, ["b1"]);
+    assert_eq!(site.search_ids("--state waiting").await, ["b1"]);
     old.mock.reject("/beta/orders b1", 422);
-    site.finds("--state parked", &["b1"]).await;
+    site.until_found("--state parked", &["b1"]).await;
     site.run("parked retry --all", 0).await;
-    site.finds("--state dropped --destination beta/app", &["b1"])
+    site.until_found("--state dropped --destination beta/app", &["b1"])
         .await;
-    assert!(site.found("--state waiting").await.is_empty());
+    assert!(site.search_ids("--state waiting").await.is_empty());
 }

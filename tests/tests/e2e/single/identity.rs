@@ -266,7 +266,7 @@ mod in_postgres {
             "DROP SCHEMA hookgate CASCADE",
         ] {
             fill_backlog(&site, &[]).await;
-            database.ask(loss).await;
+            database.query(loss).await;
             site.expect("serve", 1, LOST).await;
             site.expect("migrate", 1, LOST).await;
             site.run("stores accept-loss parking", 0).await;

@@ -32,7 +32,8 @@ async fn a_destination_that_is_down_gone_or_silent_blocks_no_other_tenant() {
             }
             None => failing.mock.hang_after(Some(0)),
         }
-        let tenants = |more| failing.tenant("acme", more) + &healthy.tenant("beta", "");
+        let tenants =
+            |extra_config| failing.tenant("acme", extra_config) + &healthy.tenant("beta", "");
         let site = SingleSite::new(&format!(
             "[worker]\ndrain = '1s'\n{}",
             tenants("timeout = '1h'")

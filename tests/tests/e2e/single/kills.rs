@@ -3,7 +3,7 @@
 use hookgate_consumer::failpoint as worker;
 use hookgate_tests::poll::DEADLINE;
 
-use super::load::{Load, of_key};
+use super::load::{Load, filter_by_key};
 use super::*;
 
 /// The fail points of both halves. An empty name stands for SIGKILL at a random moment.
@@ -63,9 +63,9 @@ async fn crash_repeatedly(seed: u64) {
     let effects = application.mock.effects();
     let called = application.mock.called();
     for sent in &sent {
-        assert_eq!(&of_key(&effects, sent), sent, "seed {seed}");
+        assert_eq!(&filter_by_key(&effects, sent), sent, "seed {seed}");
         // A repeated request must not follow a later event of its key.
-        let mut requests = of_key(&called, sent);
+        let mut requests = filter_by_key(&called, sent);
         requests.dedup();
         assert_eq!(&requests, sent, "seed {seed}");
     }
@@ -105,6 +105,6 @@ async fn a_restart_under_load_repeats_nothing_and_leaves_no_event_hidden() {
     let sent = load.finish().await;
     until_drained(&gateway).await;
     for sent in &sent {
-        assert_eq!(&of_key(&application.mock.called(), sent), sent);
+        assert_eq!(&filter_by_key(&application.mock.called(), sent), sent);
     }
 }

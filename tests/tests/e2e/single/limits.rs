@@ -13,9 +13,9 @@ fn two_tenants() -> String {
 
 #[tokio::test]
 async fn only_authenticated_new_events_count_against_the_rate_and_a_reload_keeps_the_count() {
-    let limits = |own: &str| {
+    let limits = |tenant_limits: &str| {
         format!(
-            "[limits]\nrate = '1/h'\nburst = 2\n{}[tenants.beta.limits]\n{own}\n",
+            "[limits]\nrate = '1/h'\nburst = 2\n{}[tenants.beta.limits]\n{tenant_limits}\n",
             two_tenants()
         )
     };

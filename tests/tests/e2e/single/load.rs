@@ -76,7 +76,7 @@ async fn provide(key: usize, target: watch::Receiver<(SocketAddr, bool)>) -> (us
 }
 
 /// Returns those of `all` events that have the same key as `sent`.
-pub(super) fn of_key(all: &[String], sent: &[String]) -> Vec<String> {
+pub(super) fn filter_by_key(all: &[String], sent: &[String]) -> Vec<String> {
     let prefix = sent[0].trim_end_matches('0');
     all.iter()
         .filter(|event| event.starts_with(prefix))

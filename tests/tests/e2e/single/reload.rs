@@ -5,7 +5,7 @@ use hookgate_tests::http_server::MockServer;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpListener;
 
-use super::load::{Load, of_key};
+use super::load::{Load, filter_by_key};
 use super::*;
 
 #[tokio::test]
@@ -28,7 +28,7 @@ async fn two_hundred_reloads_under_load_lose_repeat_and_reorder_nothing() {
     let sent = load.finish().await;
     until_drained(&gateway).await;
     for sent in &sent {
-        assert_eq!(&of_key(&application.mock.called(), sent), sent);
+        assert_eq!(&filter_by_key(&application.mock.called(), sent), sent);
     }
     assert_eq!(other.mock.calls(), 0);
     send(&gateway, "acme", "z1").await;
@@ -188,13 +188,13 @@ async fn a_paused_destination_stays_paused_when_its_settings_change() {
 #[tokio::test]
 async fn events_wait_for_a_missing_secret_and_each_new_value_of_its_file_is_used() {
     let server = MockServer::with_status(200).await.unwrap();
-    let own = Application {
+    let own_app = Application {
         mock: Destination::default(),
         url: format!("http://{}/", server.address),
     };
     let other = Application::start().await;
     let sections =
-        own.tenant("acme", "secret_headers.x-key = 'file:app.key'") + &other.tenant("beta", "");
+        own_app.tenant("acme", "secret_headers.x-key = 'file:app.key'") + &other.tenant("beta", "");
     let mut site = SingleSite::new("");
     site.head = site.head.replace("watch = '0s'", "watch = '50ms'");
     site.configure(&sections);

@@ -19,7 +19,8 @@ impl SingleSite {
         for id in ids {
             send(gateway, "acme", id).await;
         }
-        self.finds("--tenant acme --state delivered", ids).await;
+        self.until_found("--tenant acme --state delivered", ids)
+            .await;
     }
 
     /// Waits until a job's JSON has this value at a pointer.
@@ -65,7 +66,8 @@ async fn with_two_events() -> (SingleSite, Gateway, MockServer, String) {
         );
         gateway.assert_status(&request, 202).await;
     }
-    site.finds("--state delivered", &["kept", "private"]).await;
+    site.until_found("--state delivered", &["kept", "private"])
+        .await;
     (site, gateway, application, signature)
 }
 
@@ -191,7 +193,7 @@ async fn a_failure_stops_its_key_in_the_job_and_parks_nothing() {
 
     site.expect("destinations list", 0, "active").await;
     send(&gateway, "acme", "a4").await;
-    site.finds("--key a --state delivered", &["a1", "a2", "a3", "a4"])
+    site.until_found("--key a --state delivered", &["a1", "a2", "a3", "a4"])
         .await;
     assert_eq!(site.json("parked list").await["keys"], json!([]));
 }
@@ -205,7 +207,8 @@ async fn a_paused_or_unavailable_destination_blocks_only_its_own_events() {
     let gateway = site.serve().await;
     site.deliver(&gateway, &["a1", "a2"]).await;
     send(&gateway, "beta", "b1").await;
-    site.finds("--state delivered", &["a1", "a2", "b1"]).await;
+    site.until_found("--state delivered", &["a1", "a2", "b1"])
+        .await;
     site.expect(
         "history replay --source beta/orders --to acme/app",
         1,
@@ -271,7 +274,7 @@ async fn a_worker_sends_a_tenants_destination_no_event_of_another_tenant() {
     let gateway = site.serve().await;
     send(&gateway, "acme", "a1").await;
     send(&gateway, "beta", "b1").await;
-    site.finds("--state delivered", &["a1", "b1"]).await;
+    site.until_found("--state delivered", &["a1", "b1"]).await;
     gateway.stop().await;
 
     // With this configuration, the command does not know the destination's tenant, so the job selects both events.
@@ -292,11 +295,11 @@ async fn a_job_does_not_exceed_its_rate() {
     let gateway = site.serve().await;
     let ids = ["a1", "b1", "c1", "d1", "e1", "f1"];
     site.deliver(&gateway, &ids).await;
-    let begun = std::time::Instant::now();
+    let started = std::time::Instant::now();
     site.run("history replay --all --rate 1", 0).await;
     // This is a lower bound, which a busy machine cannot violate.
-    let took = begun.elapsed();
-    assert!(took.as_millis() >= 4900, "{took:?}");
+    let elapsed = started.elapsed();
+    assert!(elapsed.as_millis() >= 4900, "{elapsed:?}");
     assert_eq!(application.ids_after(ids.len()), ids);
 }
 
@@ -328,7 +331,7 @@ async fn a_database_skips_replayed_events_unless_they_have_new_keys() {
     .await;
     let rows = "SELECT string_agg(id || coalesce(context->>'flags', ''), ' ' ORDER BY position) FROM hookgate.webhook_events";
     assert_eq!(
-        database.ask(rows).await,
+        database.query(rows).await,
         r#"a1 a2 a1["replayed"] a2["replayed"]"#
     );
     assert_eq!(
@@ -363,7 +366,7 @@ async fn a_separate_worker_runs_the_jobs_for_its_destinations() {
     let _worker = Worker::start(site.path(), &ENVIRONMENT).await.unwrap();
     send(&gateway, "beta", "b1").await;
     site.deliver(&gateway, &["a1"]).await;
-    site.finds("--state dropped", &["b1"]).await;
+    site.until_found("--state dropped", &["b1"]).await;
     site.run("history replay --all --to elsewhere --detach", 0)
         .await;
     site.expect("history replay --all", 0, "delivered 1\nunrouted  1, ")

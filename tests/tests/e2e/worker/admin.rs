@@ -35,7 +35,7 @@ async fn site_with_token(file: &str) -> WorkerSite {
 async fn with_a_token_only_health_checks_work_without_it_and_commands_send_it() {
     let site = site_with_token(&format!("{TOKEN}\r\n")).await;
     let worker = site.worker("").await;
-    let with = |token: &str| {
+    let with_token = |token: &str| {
         format!("Host: localhost\r\nHookgate-Command: 1\r\nAuthorization: Bearer {token}\r\n")
     };
     for request in [
@@ -50,12 +50,15 @@ async fn with_a_token_only_health_checks_work_without_it_and_commands_send_it() 
             "{request}"
         );
         assert_eq!(
-            status(&worker, request, &with(&TOKEN[1..])).await,
+            status(&worker, request, &with_token(&TOKEN[1..])).await,
             401,
             "{request}"
         );
     }
-    assert_eq!(status(&worker, "GET /metrics", &with(TOKEN)).await, 200);
+    assert_eq!(
+        status(&worker, "GET /metrics", &with_token(TOKEN)).await,
+        200
+    );
     assert_eq!(status(&worker, "GET /healthz", "").await, 200);
     until("the worker is ready", || async {
         status(&worker, "GET /readyz", "").await == 200

@@ -62,7 +62,7 @@ async fn check_compares_the_queues_count_of_receives() {
         (QueueSite::start("").await, 5),
         (QueueSite::on_sqs("").await, 3),
     ] {
-        let site = WorkerSite::beside(consumed, Parking::TableWithoutBacklog).await;
+        let site = WorkerSite::for_queue(consumed, Parking::TableWithoutBacklog).await;
         create_table(&site.dynamodb, &site.account).await;
         let reported = site.run("check", 0).await;
         let expected = format!(
@@ -84,12 +84,12 @@ async fn check_compares_the_queues_count_of_receives() {
 async fn a_worker_at_an_empty_queue_is_ready_before_a_long_poll_ends_and_logs_json() {
     let site = WorkerSite::new("").await;
     let worker = site.worker("").await;
-    let began = Instant::now();
+    let started = Instant::now();
     until("it is ready", || async {
         worker.page("/readyz").await == "ready\n"
     })
     .await;
-    assert!(began.elapsed() < Duration::from_secs(15));
+    assert!(started.elapsed() < Duration::from_secs(15));
     assert_contains(
         &worker.page("/metrics").await,
         "circuit_open{destination=\"effects\"} 0",
@@ -116,47 +116,55 @@ async fn with_its_port_written() -> QueueSite {
 }
 
 #[tokio::test]
-async fn a_url_alone_brings_the_events_of_either_queue_and_commands_find_that_worker() {
+async fn a_url_is_enough_to_deliver_from_either_queue_and_commands_find_the_worker() {
     for consumed in [with_its_port_written().await, QueueSite::on_sqs("").await] {
-        let site = WorkerSite::beside(consumed, Parking::File).await;
-        let here = site.consumed.directory.path();
+        let site = WorkerSite::for_queue(consumed, Parking::File).await;
+        let work_dir = site.consumed.directory.path();
         let url = site.url.replace("127.0.0.1", "localhost");
         site.reject("a1", 400);
         site.consumed.accept(&["a0", "a1", "a2"]).await;
-        let worker = Worker::start_with(here, &["--to", &url], &ENVIRONMENT)
+        let worker = Worker::start_with(work_dir, &["--to", &url], &ENVIRONMENT)
             .await
             .unwrap();
         site.until_drained().await;
         assert_contains(
-            &run_cli(here, "parked list", 0).await,
+            &run_cli(work_dir, "parked list", 0).await,
             "a1  app  400 Bad Request",
         );
         site.destination.recover();
-        run_cli(here, "parked retry --all", 0).await;
+        run_cli(work_dir, "parked retry --all", 0).await;
         until("all have their effect", || async {
             site.effects_of("a") == numbered("a", 3)
         })
         .await;
         worker.stop().await;
-        let log = std::fs::read_to_string(here.join("worker.log")).unwrap();
+        let log = std::fs::read_to_string(work_dir.join("worker.log")).unwrap();
         assert_contains(&log, "delivered id=\"a0\"");
-        assert_contains(&run_cli(here, "destinations list", 1).await, "no worker");
+        assert_contains(
+            &run_cli(work_dir, "destinations list", 1).await,
+            "no worker",
+        );
     }
 }
 
 #[tokio::test]
-async fn each_secret_of_the_command_line_signs_and_one_typed_there_is_rejected_unquoted() {
+async fn each_secret_argument_signs_and_an_inline_secret_is_rejected_without_being_printed() {
     let new = "the-new-secret-of-the-tests";
     let old = "\u{feff}the-old-secret-of-the-tests";
-    let site = WorkerSite::beside(with_its_port_written().await, Parking::File).await;
-    let here = site.consumed.directory.path();
-    let reported = run_cli(here, &format!("run --to {} --secret {new}", site.url), 78).await;
+    let site = WorkerSite::for_queue(with_its_port_written().await, Parking::File).await;
+    let work_dir = site.consumed.directory.path();
+    let reported = run_cli(
+        work_dir,
+        &format!("run --to {} --secret {new}", site.url),
+        78,
+    )
+    .await;
     assert!(
         reported.contains("`env:NAME`") && !reported.contains(new),
         "{reported}"
     );
 
-    std::fs::write(here.join("old.key"), format!("{old}\r\n")).unwrap();
+    std::fs::write(work_dir.join("old.key"), format!("{old}\r\n")).unwrap();
     site.consumed.accept(&["a0"]).await;
     let arguments = [
         "--to",
@@ -165,7 +173,7 @@ async fn each_secret_of_the_command_line_signs_and_one_typed_there_is_rejected_u
         "--secret=file:old.key",
     ];
     let environment = [ENVIRONMENT.as_slice(), &[("NEW", new)]].concat();
-    let worker = Worker::start_with(here, &arguments, &environment).await;
+    let worker = Worker::start_with(work_dir, &arguments, &environment).await;
     let _worker = worker.unwrap();
     site.until_drained().await;
 
@@ -177,7 +185,7 @@ async fn each_secret_of_the_command_line_signs_and_one_typed_there_is_rejected_u
         format!("v1,{}", BASE64.encode(hmac::sign(&key, &signed).as_ref()))
     });
     assert_eq!(headers["webhook-signature"], expected.join(" "));
-    let log = std::fs::read_to_string(here.join("worker.log")).unwrap();
+    let log = std::fs::read_to_string(work_dir.join("worker.log")).unwrap();
     assert_contains(
         &log,
         "old.key looks wrong: the value begins with a byte order mark",
@@ -188,21 +196,24 @@ async fn each_secret_of_the_command_line_signs_and_one_typed_there_is_rejected_u
 async fn a_missing_file_or_section_is_named() {
     let directory = setup::directory();
     let run = "run --to http://localhost:1/";
-    let here = directory.path();
+    let work_dir = directory.path();
     assert_contains(
-        &run_cli(here, "run", 78).await,
+        &run_cli(work_dir, "run", 78).await,
         "use `--to URL` in a directory that has a hookgate.toml",
     );
     assert_contains(
-        &run_cli(here, run, 78).await,
+        &run_cli(work_dir, run, 78).await,
         "there is no hookgate.toml here",
     );
-    std::fs::write(here.join("hookgate.toml"), setup::head()).unwrap();
+    std::fs::write(work_dir.join("hookgate.toml"), setup::head()).unwrap();
     for command in ["parked show", "replay --all", "destinations list"] {
-        let reported = run_cli(here, command, 78).await;
+        let reported = run_cli(work_dir, command, 78).await;
         assert_contains(&reported, "nor a worker's parking/ here\nhint: run this in");
     }
-    assert_contains(&run_cli(here, run, 78).await, "[queue.listen] is missing");
+    assert_contains(
+        &run_cli(work_dir, run, 78).await,
+        "[queue.listen] is missing",
+    );
 }
 
 #[tokio::test]

@@ -5,7 +5,7 @@ use super::*;
 #[tokio::test]
 async fn a_410_pauses_its_destination_across_restarts_until_it_is_resumed() {
     for consumed in [QueueSite::start("").await, QueueSite::on_sqs("").await] {
-        let site = WorkerSite::beside(consumed, Parking::File).await;
+        let site = WorkerSite::for_queue(consumed, Parking::File).await;
         site.reject("a0", 410);
         site.consumed.accept(&["a0", "a1"]).await;
         let worker = site.worker("").await;

@@ -36,7 +36,7 @@ fn repeats(site: &WorkerSite, key: &str, count: usize) -> usize {
 }
 
 async fn killed_everywhere(consumed: QueueSite) {
-    let site = Arc::new(WorkerSite::beside(consumed, Parking::File).await);
+    let site = Arc::new(WorkerSite::for_queue(consumed, Parking::File).await);
     site.edit("\"3s\"", "\"6s\"");
     for (point, passes) in FAIL_POINTS {
         let keys = (0..KEYS).map(|n| format!("{point}-{n}-"));

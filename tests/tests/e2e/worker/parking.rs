@@ -113,16 +113,16 @@ async fn a_full_file_acknowledges_nothing_reports_why_and_continues_once_there_i
 }
 
 #[tokio::test]
-async fn a_dead_letter_is_brought_home_and_retried() {
+async fn a_dead_letter_is_recovered_and_retried() {
     let site = WorkerSite::new("\n[queue.embedded]\nmax_receives = 1\n").await;
     assert_eq!(site.consumed.deliver("ann0", "ann").await, 202);
     let Consumer { sqs: client, url } = site.consumed.consumer();
-    let taken = client
+    let received = client
         .receive_message()
         .queue_url(&url)
         .visibility_timeout(0);
-    let taken = taken.send().await.expect("a response").messages;
-    assert_eq!(taken.map(|taken| taken.len()), Some(1));
+    let received = received.send().await.expect("a response").messages;
+    assert_eq!(received.map(|received| received.len()), Some(1));
     let worker = site.worker("").await;
     until("the dead letter is parked", || async {
         let listed = site.json("parked show").await;
@@ -140,7 +140,7 @@ async fn a_dead_letter_is_brought_home_and_retried() {
 
 #[tokio::test]
 async fn a_foreign_message_is_parked_intact_with_a_reason() {
-    let site = WorkerSite::beside(QueueSite::on_sqs("").await, Parking::File).await;
+    let site = WorkerSite::for_queue(QueueSite::on_sqs("").await, Parking::File).await;
     let Consumer { sqs, url } = site.consumed.consumer();
     let binary = MessageAttributeValue::builder()
         .data_type("Binary")
@@ -169,7 +169,7 @@ async fn a_foreign_message_is_parked_intact_with_a_reason() {
 #[tokio::test]
 async fn events_wait_while_the_parking_is_unavailable_and_use_up_no_receives() {
     let consumed = QueueSite::start("[queue.embedded]\nmax_receives = 1\n").await;
-    let site = WorkerSite::beside(consumed, Parking::Table).await;
+    let site = WorkerSite::for_queue(consumed, Parking::Table).await;
     site.edit("\"3s\"", "\"8s\"");
     site.consumed.accept(&["a0", "a1"]).await;
     let _worker = site.worker("").await;

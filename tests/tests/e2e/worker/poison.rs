@@ -143,7 +143,7 @@ fn count_effects(destinations: [&Destination; 2]) {
     let [
         mut effects,
         mut missing,
-        mut doubled,
+        mut duplicated,
         mut disordered,
         mut max_repeats,
     ] = [0; 5];
@@ -156,21 +156,21 @@ fn count_effects(destinations: [&Destination; 2]) {
         };
         let mut repeats = 0;
         for destination in destinations {
-            let had = numbers(destination.effects());
+            let applied = numbers(destination.effects());
             let calls = numbers(destination.called());
-            let distinct = (0..PER_KEY).filter(|n| had.contains(n)).count();
-            effects += had.len();
+            let distinct = (0..PER_KEY).filter(|n| applied.contains(n)).count();
+            effects += applied.len();
             missing += PER_KEY - distinct;
-            doubled += had.len() - distinct;
+            duplicated += applied.len() - distinct;
             disordered += calls.windows(2).filter(|pair| pair[0] > pair[1]).count();
-            repeats += calls.len() - had.len();
+            repeats += calls.len() - applied.len();
         }
         max_repeats = max_repeats.max(repeats);
     }
     setup::report(&format!(
-        "effects {effects} {missing} {doubled} {disordered}"
+        "effects {effects} {missing} {duplicated} {disordered}"
     ));
-    assert_eq!([missing, doubled, disordered], [0; 3]);
+    assert_eq!([missing, duplicated, disordered], [0; 3]);
     assert!(
         (1..=WHILE_PARKING.len() + WHILE_RETRYING.len()).contains(&max_repeats),
         "{max_repeats}"
@@ -194,17 +194,17 @@ async fn stories(parking: Parking) {
 }
 
 #[tokio::test]
-async fn every_event_has_its_effects_in_order_wherever_the_worker_is_killed_with_a_file() {
+async fn every_event_is_delivered_in_order_wherever_the_worker_is_killed_with_a_file() {
     stories(Parking::File).await;
 }
 
 #[tokio::test]
-async fn every_event_has_its_effects_in_order_wherever_the_worker_is_killed_with_a_table() {
+async fn every_event_is_delivered_in_order_wherever_the_worker_is_killed_with_a_table() {
     stories(Parking::Table).await;
 }
 
 #[tokio::test]
-async fn every_event_has_its_effects_in_order_wherever_the_worker_is_killed_with_a_database() {
+async fn every_event_is_delivered_in_order_wherever_the_worker_is_killed_with_a_database() {
     stories(Parking::Database).await;
 }
 
@@ -231,6 +231,6 @@ async fn a_destination_that_is_done_is_not_called_again_after_a_kill_or_by_a_rep
 }
 
 #[tokio::test]
-async fn every_event_has_its_effects_in_order_wherever_the_worker_is_killed_without_a_backlog() {
+async fn every_event_is_delivered_in_order_wherever_the_worker_is_killed_without_a_backlog() {
     stories(Parking::TableWithoutBacklog).await;
 }

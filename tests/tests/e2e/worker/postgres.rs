@@ -55,7 +55,7 @@ impl Shop {
     }
 
     async fn unmigrated(server: &Postgres, consumed: QueueSite) -> Self {
-        let site = WorkerSite::beside(consumed, Parking::File).await;
+        let site = WorkerSite::for_queue(consumed, Parking::File).await;
         let sql = server.database().await.expect("a database");
         let file = site.path().join("worker.toml");
         let before = std::fs::read_to_string(&file).expect("a file");
@@ -73,7 +73,7 @@ impl Shop {
             reported,
             "shop: the schema `hookgate` was migrated from version 0 to 4\n"
         );
-        self.sql.ask(documented("CREATE TABLE wallets")).await;
+        self.sql.query(documented("CREATE TABLE wallets")).await;
     }
 
     /// Installs a trigger that runs these PL/pgSQL statements after every write to a wallet.
@@ -82,7 +82,7 @@ impl Shop {
             "CREATE FUNCTION trouble() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN {statements}; RETURN NULL; END $$;
              CREATE TRIGGER trouble AFTER INSERT OR UPDATE ON wallets FOR EACH ROW EXECUTE FUNCTION trouble()"
         );
-        self.sql.ask(&trigger).await;
+        self.sql.query(&trigger).await;
     }
 
     /// Delivers a payment of 100 for each id. The first letter of the id is the customer.
@@ -93,7 +93,10 @@ impl Shop {
     }
 
     async fn until_query(&self, query: &str, response: &str) {
-        until(response, || async { self.sql.ask(query).await == response }).await;
+        until(response, || async {
+            self.sql.query(query).await == response
+        })
+        .await;
     }
 
     async fn expect_nothing_parked(&self) {
@@ -122,13 +125,13 @@ async fn one_command_delivers_the_gateways_queue_to_an_empty_database() {
         &listens,
     );
     let sql = server.database().await.unwrap();
-    sql.ask("CREATE ROLE guarded LOGIN SUPERUSER PASSWORD 'hunter2'")
+    sql.query("CREATE ROLE guarded LOGIN SUPERUSER PASSWORD 'hunter2'")
         .await;
     let url = sql.url.replace("postgres@", "guarded@");
     let environment = [&ENVIRONMENT[..], &[("PGPASSWORD", "hunter2")]].concat();
     let queue = consumed.consumer();
-    for (id, more) in [("a0", &[][..]), ("a1", &["--function", "credit"])] {
-        let arguments = [&["--to", &url], more].concat();
+    for (id, extra_args) in [("a0", &[][..]), ("a1", &["--function", "credit"])] {
+        let arguments = [&["--to", &url], extra_args].concat();
         let worker = Worker::start_with(directory, &arguments, &environment)
             .await
             .unwrap();
@@ -138,15 +141,18 @@ async fn one_command_delivers_the_gateways_queue_to_an_empty_database() {
         })
         .await;
         worker.terminate().await.unwrap();
-        if more.is_empty() {
-            sql.ask(documented("CREATE TABLE wallets")).await;
+        if extra_args.is_empty() {
+            sql.query(documented("CREATE TABLE wallets")).await;
         }
     }
     let inbox = "SELECT destination, id, key, subject, content_type FROM hookgate.webhook_events";
-    assert_eq!(sql.ask(inbox).await, "app|a0|acme.orders.a|a|");
-    assert_eq!(sql.ask(TOTALS).await, "2|100");
-    let again = run_cli(directory, &format!("migrate --to {}", sql.url), 0).await;
-    assert!(again.ends_with("is already at version 4\n"), "{again}");
+    assert_eq!(sql.query(inbox).await, "app|a0|acme.orders.a|a|");
+    assert_eq!(sql.query(TOTALS).await, "2|100");
+    let second_output = run_cli(directory, &format!("migrate --to {}", sql.url), 0).await;
+    assert!(
+        second_output.ends_with("is already at version 4\n"),
+        "{second_output}"
+    );
     let rejected = run_cli(
         directory,
         &format!("migrate --to {}", url.replace('@', ":hunter3@")),
@@ -169,7 +175,7 @@ async fn health_needs_no_database_even_if_it_is_the_parking_store() {
 }
 
 #[tokio::test]
-async fn the_example_of_the_library_credits_once_over_a_kill_after_its_commit() {
+async fn the_example_of_the_library_credits_once_across_a_kill_after_its_commit() {
     let shop = Shop::new().await;
     for id in ["a0", "a1"] {
         let numeric = r#"","amount":100,"rest":""#;
@@ -189,13 +195,13 @@ async fn the_example_of_the_library_credits_once_over_a_kill_after_its_commit() 
         .spawn()
         .unwrap();
     shop.until_drained().await;
-    assert_eq!(shop.sql.ask(TOTALS).await, "2|200");
+    assert_eq!(shop.sql.query(TOTALS).await, "2|200");
     let repeats = "SELECT sum(repeats) FROM hookgate.processed_events";
-    assert_eq!(shop.sql.ask(repeats).await, "1");
+    assert_eq!(shop.sql.query(repeats).await, "1");
 }
 
 #[tokio::test]
-async fn old_rows_are_pruned_but_none_that_the_queue_or_the_parking_could_bring_again() {
+async fn old_rows_are_pruned_unless_their_events_could_be_redelivered() {
     let shop = Shop::new().await;
     shop.edit("# database", "database");
     shop.edit(
@@ -208,7 +214,7 @@ async fn old_rows_are_pruned_but_none_that_the_queue_or_the_parking_could_bring_
                    14days in the queue + 14days";
     assert_contains(&reported, numbers);
     shop.sql
-        .ask(
+        .query(
             "INSERT INTO hookgate.processed_events
              SELECT days, 'wallets', now() - make_interval(days => days) FROM unnest('{6, 38, 40}'::int[]) days;
              INSERT INTO hookgate.parked_keys (key, since) VALUES ('a', 1000 * extract(epoch FROM now() - '10 days'::interval))",
@@ -218,5 +224,5 @@ async fn old_rows_are_pruned_but_none_that_the_queue_or_the_parking_could_bring_
     shop.logs("kept for longer than `processed_ttl`").await;
     shop.logs("processed events were pruned").await;
     let left = "SELECT effect FROM hookgate.processed_events ORDER BY effect::int";
-    assert_eq!(shop.sql.ask(left).await, "6\n38");
+    assert_eq!(shop.sql.query(left).await, "6\n38");
 }

@@ -198,7 +198,7 @@ async fn the_cookie_suffices_a_bad_one_is_ignored_and_an_outage_gives_503() {
     let shop = servers.shop().await;
     let paid = pay_and_reload(&shop, async |_| {
         let cookie = shop.pay().await;
-        servers.redis.tell(&["FLUSHALL"]).unwrap();
+        servers.redis.execute(&["FLUSHALL"]).unwrap();
         cookie
     })
     .await;
@@ -280,7 +280,7 @@ async fn a_payment_by_webhook_shows_as_soon_as_the_worker_is_done() {
 }
 
 #[tokio::test]
-async fn a_webhook_that_is_redelivered_after_a_kill_is_committed_anew_and_paid_once() {
+async fn a_webhook_that_is_redelivered_after_a_kill_is_committed_again_and_paid_once() {
     let servers = Servers::start();
     let site = WorkerSite::new("").await;
     let shop = servers.shop().await;
@@ -293,10 +293,10 @@ async fn a_webhook_that_is_redelivered_after_a_kill_is_committed_anew_and_paid_o
     );
     site.killed_at("after-effect", 0).await;
     let sql = servers.primary.connect("postgres").await.unwrap();
-    let first = sql.ask("SELECT xmin FROM payments").await;
+    let first = sql.query("SELECT xmin FROM payments").await;
     let _worker = site.worker("").await;
     site.until_drained().await;
     let rows = format!("SELECT amount, xmin::text <> '{first}' FROM payments");
     assert!(!first.is_empty());
-    assert_eq!(sql.ask(&rows).await, "10|t");
+    assert_eq!(sql.query(&rows).await, "10|t");
 }

@@ -7,10 +7,10 @@ use super::*;
 
 fn key(tenant: &str, source: &str, id: &str) -> EventKey {
     let id = event_id(id).unwrap();
-    of(tenant, source, Identity::Id(id))
+    event_key(tenant, source, Identity::Id(id))
 }
 
-fn of(tenant: &str, source: &str, identity: Identity) -> EventKey {
+fn event_key(tenant: &str, source: &str, identity: Identity) -> EventKey {
     EventKey::new(
         Name::new(tenant).unwrap(),
         Name::new(source).unwrap(),
@@ -37,7 +37,7 @@ fn an_id_with_a_tilde_is_hashed_over_length_prefixed_parts() {
 #[test]
 fn distinct_ids_are_always_hashed_and_show_their_content() {
     let content = Fingerprint(crypto::sha256(b"body"));
-    let key = of(
+    let key = event_key(
         "acme",
         "gh",
         Identity::Distinct(event_id("a.b").unwrap(), content),
@@ -57,35 +57,35 @@ fn distinct_ids_are_always_hashed_and_show_their_content() {
 }
 
 #[test]
-fn an_effect_is_one_events_alone() {
+fn an_idempotency_key_is_unique_to_one_event() {
     let content = |byte: u8| Some(Fingerprint([byte; 32]));
-    let effect = |source: &str, id: &str, content, generation, first_at| {
-        key("acme", source, id).effect(content, generation, first_at)
+    let idempotency_key = |source: &str, id: &str, content, generation, first_at| {
+        key("acme", source, id).idempotency_key(content, generation, first_at)
     };
     let all = [
-        effect("gh", "a", content(1), 0, None),
-        effect("gh", "a", content(2), 0, None),
-        effect("gh", "a", None, 0, None),
-        effect("gh", "b", content(1), 0, None),
-        effect("gl", "a", content(1), 0, None),
-        effect("gh", "a", content(1), 1, None),
-        effect("gh", "a", content(1), 0, Some(1)),
-        effect("gh", "a", content(1), 0, Some(2)),
+        idempotency_key("gh", "a", content(1), 0, None),
+        idempotency_key("gh", "a", content(2), 0, None),
+        idempotency_key("gh", "a", None, 0, None),
+        idempotency_key("gh", "b", content(1), 0, None),
+        idempotency_key("gl", "a", content(1), 0, None),
+        idempotency_key("gh", "a", content(1), 1, None),
+        idempotency_key("gh", "a", content(1), 0, Some(1)),
+        idempotency_key("gh", "a", content(1), 0, Some(2)),
     ];
     let distinct: std::collections::HashSet<_> = all.iter().collect();
     assert_eq!(distinct.len(), all.len());
     // An event that was sent without a claim uses an id-and-content key, but must have the same `effect` as under its
     // id.
     let id = event_id("a").unwrap();
-    let own = of("acme", "gh", Identity::Distinct(id, Fingerprint([1; 32])));
-    assert_eq!(own.effect(content(1), 0, None), all[0]);
+    let distinct_key = event_key("acme", "gh", Identity::Distinct(id, Fingerprint([1; 32])));
+    assert_eq!(distinct_key.idempotency_key(content(1), 0, None), all[0]);
 }
 
 #[test]
 fn ids_that_sqs_would_not_carry_become_their_digest() {
-    for odd in ["tab\there", "nul\0", "\u{85}", "\u{fffe}", &"x".repeat(513)] {
-        let id = event_id(odd).unwrap();
-        assert_eq!(id.as_str().len(), "sha256:".len() + 64, "{odd:?}");
+    for invalid in ["tab\there", "nul\0", "\u{85}", "\u{fffe}", &"x".repeat(513)] {
+        let id = event_id(invalid).unwrap();
+        assert_eq!(id.as_str().len(), "sha256:".len() + 64, "{invalid:?}");
     }
     assert_eq!(event_id(&"x".repeat(512)).unwrap().as_str().len(), 512);
     assert_eq!(event_id("é ü").unwrap().as_str(), "é ü");
@@ -132,7 +132,7 @@ proptest! {
                 None => Identity::Id(id),
                 Some(byte) => Identity::Distinct(id, Fingerprint(crypto::sha256(&[*byte]))),
             };
-            let event = of(tenant, source, identity);
+            let event = event_key(tenant, source, identity);
             let broker = event.deduplication_id(*generation);
             prop_assert!(broker.len() <= MAX_BROKER_ID);
             prop_assert!(broker.bytes().all(|b| b.is_ascii_graphic()));

@@ -67,7 +67,7 @@ fn envelope<'a>(delivery: &'a Delivery, event: &'a Event, key: &'a EventKey) -> 
         plugin: "github",
         plugin_version: "0.1.0",
         generation: 0,
-        effect: "effect-1".into(),
+        idempotency_key: "effect-1".into(),
         flags: Flags::default(),
         signature_headers: &SEAL,
         kept_signatures: None,
@@ -106,7 +106,7 @@ fn a_message_is_a_binary_mode_cloud_event_without_credentials() {
 }
 
 #[test]
-fn a_second_generation_says_so_and_keeps_the_event_id() {
+fn a_second_generation_is_marked_and_keeps_the_event_id() {
     let delivery = delivery(b"{}");
     let event = event();
     let key = key(None);
@@ -129,7 +129,7 @@ fn a_second_generation_says_so_and_keeps_the_event_id() {
 }
 
 #[test]
-fn another_content_under_a_known_id_shows_its_digest_in_its_id_and_says_so() {
+fn different_content_under_a_known_id_is_flagged_and_has_its_digest_in_the_id() {
     let delivery = delivery(b"{}");
     let event = event();
     let key = key(Some([7; 32]));
@@ -151,7 +151,7 @@ fn another_content_under_a_known_id_shows_its_digest_in_its_id_and_says_so() {
 }
 
 #[test]
-fn a_message_says_what_of_it_is_not_signed_and_what_is_not_plain_about_its_request() {
+fn a_message_lists_its_unsigned_parts_and_non_default_request_details() {
     let mut delivery = delivery(b"");
     let event = event();
     let key = key(None);
@@ -222,7 +222,7 @@ fn a_long_query_is_content_and_travels_whole() {
 }
 
 #[test]
-fn bytes_that_are_no_queue_text_travel_as_base64_and_nothing_as_a_hyphen() {
+fn invalid_queue_text_is_sent_as_base64_and_an_empty_body_as_a_hyphen() {
     for (body, encoding, carried) in [
         (
             b"caf\xc3\xa9\t\r\n".as_slice(),
@@ -279,7 +279,7 @@ fn headers_beyond_the_limit_are_left_out_with_a_flag() {
 }
 
 #[test]
-fn what_a_provider_writes_into_names_cannot_break_a_message() {
+fn names_from_a_provider_cannot_break_a_message() {
     let event = Event {
         ordering_key: Some("tab\there".into()),
         event_type: Some("nul\0".into()),
@@ -289,8 +289,8 @@ fn what_a_provider_writes_into_names_cannot_break_a_message() {
     };
     let mut delivery = delivery(b"{}");
     let key = key(None);
-    let odd = HeaderValue::from_bytes("\u{ffff}".as_bytes()).unwrap();
-    delivery.headers.append("x-odd", odd);
+    let invalid = HeaderValue::from_bytes("\u{ffff}".as_bytes()).unwrap();
+    delivery.headers.append("x-odd", invalid);
     let group = key.group_id(Ordering::Key, event.ordering_key.as_deref());
     let message = Envelope {
         group_id: &group,
@@ -346,7 +346,7 @@ fn a_message_is_measured_with_its_attributes_against_the_queues_limit() {
 type Spoil = fn(&mut Message);
 
 #[test]
-fn ids_bodies_and_attributes_that_a_queue_refuses_are_refused_first() {
+fn ids_bodies_and_attributes_that_a_queue_rejects_are_rejected_first() {
     let delivery = delivery(b"{}");
     let event = event();
     let key = key(None);

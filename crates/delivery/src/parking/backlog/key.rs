@@ -19,7 +19,7 @@ use super::store::{BacklogStore, BacklogWrite, KeyChange};
 use super::writer::BatchWriter;
 use crate::clock::{milliseconds, wall_ms};
 use crate::guard;
-use crate::parking::{FailureRecord, NEXT_PLACE, ParkingError, lease_duration};
+use crate::parking::{COLLISION_SUFFIX, FailureRecord, ParkingError, lease_duration};
 
 /// The number of interrupted attempts after which a key is parked.
 pub const MAX_INTERRUPTIONS: u32 = 5;
@@ -272,14 +272,14 @@ impl KeyBacklog {
 
     /// Returns the position for an event, skipping positions occupied by other events, and whether the event is
     /// already stored there.
-    async fn place(&self, new: &NewEntry) -> Result<(String, bool), ParkingError> {
+    async fn find_position(&self, new: &NewEntry) -> Result<(String, bool), ParkingError> {
         let mut position = new.position.clone();
         // A replayed event can carry the provider's sequence, which must not overtake entries in the order of the queue.
         if let Some(record) = self.record.as_ref().filter(|_| !new.is_guarded)
             && new.entry.moved_from.is_none()
-            && position.starts_with(guard::PLACE_PREFIX)
+            && position.starts_with(guard::POSITION_PREFIX)
         {
-            let queued = record.last.split(guard::PLACE_PREFIX).next();
+            let queued = record.last.split(guard::POSITION_PREFIX).next();
             position.insert_str(0, queued.unwrap_or_default());
         }
         while self
@@ -295,7 +295,7 @@ impl KeyBacklog {
                 {
                     return Ok((position, true));
                 }
-                Some(_) => position.push(NEXT_PLACE),
+                Some(_) => position.push(COLLISION_SUFFIX),
                 None => break,
             }
         }
@@ -308,8 +308,8 @@ impl KeyBacklog {
         new: &mut NewEntry,
         done: Option<&[String]>,
     ) -> Result<(), ParkingError> {
-        let effect = new.entry.event.effect.clone();
-        self.add_with_progress(new, done.map(|done| (&*effect, done)))
+        let idempotency_key = new.entry.event.effect.clone();
+        self.add_with_progress(new, done.map(|done| (&*idempotency_key, done)))
             .await
     }
 
@@ -348,7 +348,7 @@ impl KeyBacklog {
 
     /// Returns the change that adds an event. It has no entry if the event is already stored.
     async fn addition(&self, new: &mut NewEntry) -> Result<KeyChange, ParkingError> {
-        let (position, is_stored) = self.place(new).await?;
+        let (position, is_stored) = self.find_position(new).await?;
         let bytes = (!is_stored).then(|| new.entry.encode()).transpose()?;
         let mut after = match &bytes {
             Some(bytes) => Some(self.with_entry(new, &position, bytes.len())),

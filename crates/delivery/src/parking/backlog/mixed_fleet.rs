@@ -29,23 +29,23 @@ impl CopiedRange {
     }
 
     /// Extends the range to the record's next entry.
-    pub fn include(&mut self, placed: &PlacedEntry) {
-        self.last.clone_from(&placed.position);
-        self.added_until = self.added_until.max(placed.entry.added_at);
+    pub fn include(&mut self, entry: &PlacedEntry) {
+        self.last.clone_from(&entry.position);
+        self.added_until = self.added_until.max(entry.entry.added_at);
     }
 }
 
 impl KeyRecord {
     /// Returns whether a handover under these routes has already copied the entry.
-    pub fn is_in_copied_range(&self, routes: &SourceRoutes<'_>, placed: &PlacedEntry) -> bool {
+    pub fn is_in_copied_range(&self, routes: &SourceRoutes<'_>, entry: &PlacedEntry) -> bool {
         self.departures
             .iter()
             .find(|departure| departure.destination == COPIED)
             .and_then(|departure| serde_json::from_str(departure.kind.as_ref()?).ok())
             .is_some_and(|range: CopiedRange| {
                 range.routes == routes.digest
-                    && placed.position <= range.last
-                    && placed.entry.added_at <= range.added_until
+                    && entry.position <= range.last
+                    && entry.entry.added_at <= range.added_until
             })
     }
 

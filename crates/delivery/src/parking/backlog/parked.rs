@@ -124,7 +124,7 @@ impl<'a> ParkedKeys<'a> {
     async fn includes_for_all(self, group: &str) -> Result<bool, ParkingError> {
         match self.scope {
             ParkedScope::Range {
-                destinations: Some(own),
+                destinations: Some(destinations),
                 ..
             } if self.scope.may_include_for_all() && self.scope.reaches(group) => {
                 let first = self
@@ -133,7 +133,7 @@ impl<'a> ParkedKeys<'a> {
                     .await?
                     .into_iter()
                     .next();
-                Ok(first.is_some_and(|first| first.concerns_only(own)))
+                Ok(first.is_some_and(|first| first.concerns_only(destinations)))
             }
             ParkedScope::Range {
                 destinations: Some(_),
@@ -268,12 +268,16 @@ fn sort_key(parked: &ParkedEvent) -> (&str, bool) {
 }
 
 /// Converts an entry of `record`. `records` are all records of its key.
-fn parked_event(placed: PlacedEntry, record: &KeyRecord, records: &[KeyRecord]) -> ParkedEvent {
+fn parked_event(
+    placed_entry: PlacedEntry,
+    record: &KeyRecord,
+    records: &[KeyRecord],
+) -> ParkedEvent {
     let PlacedEntry {
         position,
         mut entry,
         ..
-    } = placed;
+    } = placed_entry;
     let is_pending_at = |name: &String| {
         records
             .iter()

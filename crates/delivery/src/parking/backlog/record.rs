@@ -281,7 +281,12 @@ impl KeyRecord {
     fn departed_from<'a>(&'a self, kind: &'a str) -> impl Iterator<Item = &'a str> {
         self.departures
             .iter()
-            .filter(move |departure| departure.kind.as_ref().is_none_or(|own| own == kind))
+            .filter(move |departure| {
+                departure
+                    .kind
+                    .as_ref()
+                    .is_none_or(|departure_kind| departure_kind == kind)
+            })
             .map(|departure| &*departure.destination)
     }
 

@@ -183,12 +183,12 @@ impl RouteCheck {
         self.insertion != ticket.insertion && self.insertion != 0
     }
 
-    /// Records the result of a review of the backlog of `own`, unless the entries may have changed behind it.
+    /// Records the result of a review of the backlog of `own_destination`, unless the entries may have changed behind it.
     pub fn end_review(
         &mut self,
         ticket: ReviewTicket,
         routes: &SourceRoutes<'_>,
-        own: &str,
+        own_destination: &str,
         result: &ReviewResult,
     ) {
         if let Some(last) = result
@@ -199,7 +199,7 @@ impl RouteCheck {
             self.copied = Some((routes.digest, last.clone()));
         }
         if self.review == Review::Running(ticket.number) {
-            let names = routes.destinations.keys().copied().chain([own]);
+            let names = routes.destinations.keys().copied().chain([own_destination]);
             let settled = names.filter(|name| !result.pending.contains(*name));
             self.settled = settled.map(|name| routes.digest_of(name)).collect();
             self.review = Review::Complete;

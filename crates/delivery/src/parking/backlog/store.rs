@@ -97,8 +97,8 @@ pub trait BacklogStore: ParkedStore {
     /// Returns unused space to the file system until it is dropped. A database server does that by itself.
     async fn reclaim_space(&self) {}
 
-    /// Reads the state of a key, and the progress of the event with the idempotency key `effect`.
-    async fn lookup(&self, key: &str, effect: &str) -> Result<KeyLookup, ParkingError>;
+    /// Reads the state of a key, and the progress of the event with the idempotency key `idempotency_key`.
+    async fn lookup(&self, key: &str, idempotency_key: &str) -> Result<KeyLookup, ParkingError>;
 
     /// Returns a key's records, in the order of their destinations.
     async fn records(&self, key: &str) -> Result<Vec<KeyRecord>, ParkingError>;
@@ -151,7 +151,7 @@ pub fn after_position(position: &str) -> String {
 }
 
 /// Decodes a stored entry. A damaged one becomes a placeholder.
-pub fn placed(key: &str, position: &str, bytes: &[u8]) -> PlacedEntry {
+pub fn placed_entry(key: &str, position: &str, bytes: &[u8]) -> PlacedEntry {
     PlacedEntry {
         position: position.to_owned(),
         size: bytes.len(),

@@ -72,7 +72,7 @@ impl BatchWriter {
     fn next_batch(&self) -> Option<(Vec<BacklogWrite>, Vec<WriteReply>)> {
         let mut queue = self.queue();
         let mut ids = HashSet::new();
-        let mut effects = HashSet::new();
+        let mut idempotency_keys = HashSet::new();
         let mut bytes = 0;
         let batch = queue
             .pending
@@ -88,7 +88,7 @@ impl BatchWriter {
                     && write
                         .progress
                         .as_ref()
-                        .is_none_or(|(effect, _)| effects.insert(effect))
+                        .is_none_or(|(idempotency_key, _)| idempotency_keys.insert(idempotency_key))
             });
         let count = batch.count();
         queue.is_running = count > 0;

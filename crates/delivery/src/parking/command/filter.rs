@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::clock::wall_ms;
 use crate::event::Event;
-use crate::pattern::fits;
+use crate::pattern::matches_pattern;
 
 /// Selects parked keys. A key must match all of the criteria that are set.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, clap::Args)]
@@ -36,13 +36,13 @@ impl KeyFilter {
     pub(super) fn has_source(&self, event: &Event) -> bool {
         let wanted = self.source.as_deref();
         let source = event.source().trim_start_matches('/');
-        wanted.is_none_or(|wanted| fits(wanted.trim_start_matches('/'), source))
+        wanted.is_none_or(|wanted| matches_pattern(wanted.trim_start_matches('/'), source))
     }
 
     pub(super) fn has_kind(&self, event: &Event) -> bool {
         self.kind
             .as_deref()
-            .is_none_or(|wanted| fits(wanted, event.kind()))
+            .is_none_or(|wanted| matches_pattern(wanted, event.kind()))
     }
 
     pub(super) fn has_time(&self, at: u64) -> bool {

@@ -57,7 +57,7 @@ impl<'a> Removals<'a> {
             if let Some(failed) = failed {
                 self.failed.push((
                     destination.clone().unwrap_or(failed.destination),
-                    event.known_by().to_owned(),
+                    event.idempotency_key().to_owned(),
                 ));
             }
             event.body = String::new();
@@ -71,14 +71,15 @@ impl<'a> Removals<'a> {
             self.related
                 .history
                 .step(&event, StepKind::Dropped, &destination, &self.reason);
-            if let Some(kept) = &self.related.kept {
-                let place = (!destination.is_empty()).then_some((&*destination, &*event.sequence));
-                kept.delete(&event, place).await;
+            if let Some(kept_bodies) = &self.related.kept {
+                let location =
+                    (!destination.is_empty()).then_some((&*destination, &*event.sequence));
+                kept_bodies.delete(&event, location).await;
             }
         }
         self.related.history.flush().await;
-        for (destination, effect) in self.failed.drain(..) {
-            Box::pin(forget_items(parking, &destination, &effect)).await;
+        for (destination, idempotency_key) in self.failed.drain(..) {
+            Box::pin(forget_items(parking, &destination, &idempotency_key)).await;
         }
     }
 }

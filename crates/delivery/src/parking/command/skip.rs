@@ -39,12 +39,12 @@ impl FailedItem {
         destination: String,
         position: ItemPosition,
     ) -> Result<Self, ParkingError> {
-        let effect = event.known_by();
+        let idempotency_key = event.idempotency_key();
         let progress = parking
-            .done(&ReservedKey::SentItems(None, &destination, effect).encode())
+            .done(&ReservedKey::SentItems(None, &destination, idempotency_key).encode())
             .await?;
         let mut marks = parking
-            .done(&ReservedKey::SkippedItems(&destination, effect).encode())
+            .done(&ReservedKey::SkippedItems(&destination, idempotency_key).encode())
             .await?;
         let exact = position.mark_in(&progress);
         let is_already_skipped = match exact {
@@ -91,7 +91,7 @@ impl ItemSkip {
         let mut is_split = row
             .error
             .as_deref()
-            .and_then(ItemPosition::in_error)
+            .and_then(ItemPosition::parse_from_error)
             .is_some();
         for (location, mut parked) in view.located_events(&row.key, None, 1).await? {
             parked.event.body = String::new();
@@ -99,7 +99,7 @@ impl ItemSkip {
             let Some(failed) = parked.failed.clone().filter(|_| is_first) else {
                 continue;
             };
-            let Some(position) = ItemPosition::in_error(&failed.error) else {
+            let Some(position) = ItemPosition::parse_from_error(&failed.error) else {
                 plan.whole.push((location, parked));
                 continue;
             };
@@ -192,7 +192,8 @@ pub(super) async fn apply(
     let mut removals = Removals::new(command, related);
     for plan in plans {
         for item in &plan.items {
-            let key = ReservedKey::SkippedItems(&item.destination, item.event.known_by()).encode();
+            let key =
+                ReservedKey::SkippedItems(&item.destination, item.event.idempotency_key()).encode();
             view.parking.progress(&key, &item.marks).await?;
             let detail = format!("for a retry without {}, {reason}", item.position);
             related

@@ -9,7 +9,7 @@ use crate::parking::ParkingError;
 use crate::parking::backlog::record::{BacklogId, KeyRecord, PlacedEntry};
 use crate::parking::backlog::settings::ENABLED_BY_DEFAULT;
 use crate::parking::backlog::store::{
-    BacklogStore, BacklogWrite, KeyChange, KeyLookup, StoreOverview, placed, result_per_write,
+    BacklogStore, BacklogWrite, KeyChange, KeyLookup, StoreOverview, placed_entry, result_per_write,
 };
 
 impl Contents {
@@ -47,7 +47,7 @@ impl Contents {
     fn apply(&mut self, change: &KeyChange, link: &dyn StoreLink) {
         let entries = self.entries.entry(change.id.clone()).or_default();
         if let Some((position, bytes)) = &change.add {
-            let added = placed(&change.id.key, position, bytes);
+            let added = placed_entry(&change.id.key, position, bytes);
             link.changed(StoreChange::Stored(
                 added.entry.event.id(),
                 &change.id.destination,
@@ -93,11 +93,11 @@ impl BacklogStore for MemoryParking {
         !self.is_local
     }
 
-    async fn lookup(&self, key: &str, effect: &str) -> Result<KeyLookup, ParkingError> {
+    async fn lookup(&self, key: &str, idempotency_key: &str) -> Result<KeyLookup, ParkingError> {
         self.call(|contents| KeyLookup {
             may_be_parked: contents.parked.contains_key(key),
             records: contents.records_of(key),
-            done: contents.done(effect),
+            done: contents.done(idempotency_key),
         })
         .await
     }

@@ -18,8 +18,8 @@ const GROWTH: u64 = 4;
 const MAX_SIZE: u64 = 4 << 30;
 
 /// Returns the adjacent files that should be rewritten as one, if any. `files` begins with the oldest, `now` is in
-/// seconds, and the new file may take `room` bytes.
-pub fn choose(files: &[Arc<RecordFile>], now: u64, room: u64) -> Option<Range<usize>> {
+/// seconds, and the new file may take `available` bytes.
+pub fn choose(files: &[Arc<RecordFile>], now: u64, available: u64) -> Option<Range<usize>> {
     let single = |at| at..at + 1;
     if let Some(at) = files.iter().position(|file| file.expired_at <= now) {
         return Some(single(at));
@@ -30,12 +30,14 @@ pub fn choose(files: &[Arc<RecordFile>], now: u64, room: u64) -> Option<Range<us
     for (at, file) in files.iter().enumerate().rev() {
         total += file.size();
         largest = file.size().max(largest);
-        if files.len() - at >= MIN_FILES && (GROWTH * largest..=room.min(MAX_SIZE)).contains(&total)
+        if files.len() - at >= MIN_FILES
+            && (GROWTH * largest..=available.min(MAX_SIZE)).contains(&total)
         {
             chosen = Some(at..files.len());
         }
     }
-    let is_sparse = |file: &Arc<RecordFile>| file.half_expired_at <= now && file.size() <= room;
+    let is_sparse =
+        |file: &Arc<RecordFile>| file.half_expired_at <= now && file.size() <= available;
     chosen.or_else(|| files.iter().position(is_sparse).map(single))
 }
 

@@ -36,7 +36,7 @@ async fn mostly_consumed(embedded: &Embedded) -> Vec<ReceivedMessage> {
     let received = embedded.receive(QueueId::Events, &request).await.unwrap();
     let (kept, deleted): (Vec<_>, Vec<_>) = received
         .into_iter()
-        .partition(|message| message.held.sequence % 20 == 0);
+        .partition(|message| message.stored.sequence % 20 == 0);
     let handles = deleted.iter().map(|message| message.handle).collect();
     assert_eq!(
         embedded.delete(QueueId::Events, handles).await.unwrap(),
@@ -47,16 +47,16 @@ async fn mostly_consumed(embedded: &Embedded) -> Vec<ReceivedMessage> {
 
 /// Lets the writer clean up until `is_done`, and checks meanwhile that the `kept` messages can be read.
 async fn clean_up(embedded: &Embedded, kept: &[ReceivedMessage], is_done: impl Fn() -> bool) {
-    let began = Instant::now();
+    let started_at = Instant::now();
     loop {
-        let held = embedded.list(0, 100).unwrap();
-        assert!(held.iter().eq(kept.iter().map(|message| &message.held)));
+        let stored = embedded.list(0, 100).unwrap();
+        assert!(stored.iter().eq(kept.iter().map(|message| &message.stored)));
         if is_done() {
             return;
         }
-        assert!(began.elapsed() < Duration::from_mins(1));
-        embedded.tidy();
-        embedded.ask(WriteOperation::Open).await.unwrap();
+        assert!(started_at.elapsed() < Duration::from_mins(1));
+        embedded.request_maintenance();
+        embedded.submit(WriteOperation::Open).await.unwrap();
     }
 }
 
@@ -85,8 +85,8 @@ async fn the_files_shrink_once_most_is_consumed_and_keep_the_rest() {
         [Ok(()); 5]
     );
     for n in 0..100 {
-        let again = embedded.accept(acceptance(&n.to_string(), "", NOON)).await;
-        assert!(matches!(again, Ok(AcceptResult::Duplicate(_))), "{n}");
+        let repeated = embedded.accept(acceptance(&n.to_string(), "", NOON)).await;
+        assert!(matches!(repeated, Ok(AcceptResult::Duplicate(_))), "{n}");
     }
 }
 
@@ -106,8 +106,8 @@ async fn a_failed_checkpoint_is_counted_and_repeated_and_stops_no_request() {
     clean_up(&embedded, &kept, || is_small(directory.path())).await;
     drop(embedded);
     let embedded = open(directory.path(), &clock).unwrap();
-    let again = embedded.accept(acceptance("0", "", NOON)).await;
-    assert!(matches!(again, Ok(AcceptResult::Duplicate(_))));
+    let repeated = embedded.accept(acceptance("0", "", NOON)).await;
+    assert!(matches!(repeated, Ok(AcceptResult::Duplicate(_))));
 }
 
 #[tokio::test]

@@ -68,7 +68,7 @@ impl Fleet {
         self.destinations[name].seen()
     }
 
-    async fn during(&self, story: impl AsyncFnOnce(&Processor<Effects, FileParking>)) {
+    async fn run_scenario(&self, scenario: impl AsyncFnOnce(&Processor<Effects, FileParking>)) {
         let engine = self.rig.engine();
         let route = |tenant: &str| Route {
             tenant: tenant.into(),
@@ -80,7 +80,7 @@ impl Fleet {
         let routing = self.routing(routes.unwrap_or_else(|| tenants.map(route).collect()));
         engine.work.routing.current.store(Arc::new(routing));
         tokio::join!(engine.run(), async {
-            story(&engine.work).await;
+            scenario(&engine.work).await;
             self.rig.stop.cancel();
         });
     }
@@ -117,7 +117,7 @@ async fn a_destination_that_is_slow_or_down_delays_another_by_less_than_a_second
         }
         fleet.send("b", "b", "b0");
         fleet
-            .during(async |work| {
+            .run_scenario(async |work| {
                 sleep(seconds(1)).await;
                 assert_eq!(fleet.seen("b"), ["b0"], "{latency:?}");
                 assert!(
@@ -128,17 +128,18 @@ async fn a_destination_that_is_slow_or_down_delays_another_by_less_than_a_second
             })
             .await;
         let seen = fleet.seen("a");
-        let place = |n: usize| seen.iter().position(|id| *id == format!("a{n}")).unwrap();
+        let position = |n: usize| seen.iter().position(|id| *id == format!("a{n}")).unwrap();
         assert!(
-            seen.len() == 400 && (0..200).all(|n| place(n) < place(n + 200)),
+            seen.len() == 400 && (0..200).all(|n| position(n) < position(n + 200)),
             "{latency:?}"
         );
-        assert_eq!(fleet.destinations["a"].at_work.lock().unwrap().1, 32);
+        assert_eq!(fleet.destinations["a"].in_flight.lock().unwrap().1, 32);
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_burst_for_a_silent_destination_makes_room_at_the_first_check_while_another_is_busy() {
+async fn a_burst_for_an_unresponsive_destination_frees_capacity_at_the_first_check_while_another_is_busy()
+ {
     let fleet = Fleet::new([("a", Duration::from_hours(1)), ("b", ms(1))]);
     fleet.send("b", "b0", "b0");
     for id in numbered("a", 300) {
@@ -146,7 +147,7 @@ async fn a_burst_for_a_silent_destination_makes_room_at_the_first_check_while_an
     }
     fleet.send("b", "b1", "b1");
     fleet
-        .during(async |_| {
+        .run_scenario(async |_| {
             sleep(ms(50)).await;
             assert_eq!(fleet.seen("b"), numbered("b", 2));
         })
@@ -154,7 +155,7 @@ async fn a_burst_for_a_silent_destination_makes_room_at_the_first_check_while_an
 }
 
 #[tokio::test(start_paused = true)]
-async fn many_destinations_that_each_hold_little_make_room_when_the_worker_is_full() {
+async fn many_destinations_with_few_events_each_free_capacity_when_the_worker_is_full() {
     for is_down in [false, true] {
         let names = numbered("a", 100);
         let latency = if is_down { ms(1) } else { seconds(20) };
@@ -169,7 +170,7 @@ async fn many_destinations_that_each_hold_little_make_room_when_the_worker_is_fu
         }
         fleet.send("b", "b", "b0");
         fleet
-            .during(async |_| {
+            .run_scenario(async |_| {
                 sleep(ms(700)).await;
                 assert_eq!(fleet.seen("b"), ["b0"], "{is_down}");
             })
@@ -184,7 +185,7 @@ async fn the_destinations_of_one_event_do_not_wait_for_each_other() {
         fleet.send("a+b", "e", &id);
     }
     fleet
-        .during(async |_| {
+        .run_scenario(async |_| {
             sleep(seconds(2)).await;
             assert_eq!(
                 (fleet.seen("a").len(), fleet.seen("b")),
@@ -197,7 +198,7 @@ async fn the_destinations_of_one_event_do_not_wait_for_each_other() {
     assert_eq!(
         (
             fleet.seen("a"),
-            fleet.destinations["a"].at_work.lock().unwrap().1
+            fleet.destinations["a"].in_flight.lock().unwrap().1
         ),
         (numbered("e", 5), 1)
     );
@@ -220,7 +221,7 @@ async fn healthy_destinations_and_a_slow_one_that_is_alone_use_no_backlog() {
             fleet.send("a", &format!("a{n}"), &format!("a{n}"));
         }
         fleet
-            .during(async |work| {
+            .run_scenario(async |work| {
                 sleep(seconds(30)).await;
                 let metrics = work.telemetry.encode();
                 assert!(
@@ -233,7 +234,7 @@ async fn healthy_destinations_and_a_slow_one_that_is_alone_use_no_backlog() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn destinations_that_never_answer_leave_room_for_a_backlog_that_drains() {
+async fn unresponsive_destinations_leave_capacity_for_a_draining_backlog() {
     let silent = (0..20).map(|n| (format!("s{n}"), Duration::from_hours(1)));
     let fleet = Fleet::new(silent.chain([("a".to_owned(), ms(1))]));
     for n in 0..800 {
@@ -243,24 +244,25 @@ async fn destinations_that_never_answer_leave_room_for_a_backlog_that_drains() {
     for id in numbered("a", 30) {
         fleet.send("a", "a", &id);
     }
-    fleet.during(async |_| sleep(seconds(8)).await).await;
+    fleet.run_scenario(async |_| sleep(seconds(8)).await).await;
     assert_eq!(fleet.seen("a"), numbered("a", 30));
 }
 
 #[tokio::test(start_paused = true)]
 async fn an_unusable_store_leaves_events_in_the_queue() {
     let fleet = Fleet::new([("a", ms(1)), ("b", ms(1))]);
-    let [file, away] = ["parking.redb", "away"].map(|name| fleet.rig.directory.path().join(name));
-    std::fs::rename(&file, &away).unwrap();
+    let [file, moved_path] =
+        ["parking.redb", "away"].map(|name| fleet.rig.directory.path().join(name));
+    std::fs::rename(&file, &moved_path).unwrap();
     fleet.fail("a", &["a0"]);
     for id in numbered("a", 3) {
         fleet.send("a", "a", &id);
     }
     fleet
-        .during(async |_| {
+        .run_scenario(async |_| {
             sleep(seconds(45)).await;
             assert_eq!(fleet.rig.queue.state().in_flight.len(), 3);
-            std::fs::rename(&away, &file).unwrap();
+            std::fs::rename(&moved_path, &file).unwrap();
             fleet.destinations["a"].heal();
             sleep(seconds(20)).await;
         })
@@ -276,7 +278,7 @@ async fn an_event_stays_in_the_queue_if_the_backlog_is_turned_off_during_its_att
     fleet.send("a", "a", "a0");
     let store = fleet.rig.parking.backlog().unwrap().0;
     fleet
-        .during(async |_| {
+        .run_scenario(async |_| {
             sleep(ms(100)).await;
             store.put_setting(ENABLED, "false").await.unwrap();
             sleep(seconds(5)).await;
@@ -295,16 +297,16 @@ async fn a_redelivered_message_does_not_repeat_an_entry_that_has_drained() {
     fleet.destinations["a"].fail("a0", retry_after(2), 1);
     fleet.send("a", "a", "a0");
     fleet.rig.queue.state().loses_receipts = true;
-    fleet.during(async |_| sleep(seconds(5)).await).await;
+    fleet.run_scenario(async |_| sleep(seconds(5)).await).await;
     assert_eq!(fleet.seen("a"), ["a0"]);
     (fleet.rig.queue.state().loses_receipts, fleet.rig.stop) = (false, CancellationToken::new());
     fleet.rig.queue.expire();
-    fleet.during(async |_| sleep(seconds(5)).await).await;
+    fleet.run_scenario(async |_| sleep(seconds(5)).await).await;
     assert!(fleet.rig.queue.is_empty() && fleet.seen("a") == ["a0"]);
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_dead_letter_takes_its_place_in_a_backlog_and_parks_the_key_when_its_turn_comes() {
+async fn a_dead_letter_is_inserted_in_order_in_a_backlog_and_parks_the_key_when_reached() {
     let fleet = Fleet::new([("a", ms(1)), ("b", ms(1))]);
     fleet.fail("a", &["a0"]);
     let event = |n, sequence| {
@@ -316,7 +318,7 @@ async fn a_dead_letter_takes_its_place_in_a_backlog_and_parks_the_key_when_its_t
         fleet.rig.queue.send(event(n, 100 + n));
     }
     fleet
-        .during(async |_| {
+        .run_scenario(async |_| {
             sleep(seconds(2)).await;
             fleet.rig.dead.send(event(1, 7));
             sleep(seconds(2)).await;
@@ -326,7 +328,7 @@ async fn a_dead_letter_takes_its_place_in_a_backlog_and_parks_the_key_when_its_t
                 (fleet.seen("a"), fleet.rig.amount().await.events),
                 (numbered("a", 1), 2)
             );
-            asked(&*fleet.rig.parking, CommandKind::Retry, None).await;
+            run_command(&*fleet.rig.parking, CommandKind::Retry, None).await;
             sleep(seconds(2)).await;
         })
         .await;
@@ -351,14 +353,14 @@ async fn moving_to_the_backlog_does_not_renew_the_quick_retries_of_a_conflict() 
     fleet.destinations["a"].fail("e0", Failure::Conflict("changed".into()), 1000);
     fleet.send("a", "e", "e0");
     fleet
-        .during(async |work| {
+        .run_scenario(async |work| {
             sleep(seconds(600)).await;
             assert_metric(work, "outcome=\"backlogged\"} 1");
         })
         .await;
-    let made = 1000 - fleet.destinations["a"].failures.lock().unwrap()["e0"].1;
+    let attempts = 1000 - fleet.destinations["a"].failures.lock().unwrap()["e0"].1;
     assert_eq!(
-        made,
+        attempts,
         hookgate_delivery::backoff::CONFLICTS.attempts + Backoff::default().attempts
     );
 }

@@ -16,7 +16,7 @@ async fn a_queue_outage_logs_its_start_and_end_instead_of_a_line_for_each_key() 
     let _default = tracing::subscriber::set_default(subscriber.finish());
     let rig = TestEngine::filled(40, 1);
     rig.queue.state().is_down = true;
-    rig.during(async |work| {
+    rig.run_scenario(async |work| {
         while !work.telemetry.encode().contains("receipts_lost_total 40") {
             sleep(seconds(10)).await;
         }

@@ -25,7 +25,9 @@ struct Application {
 
 impl Deliver for Application {
     async fn deliver(&self, event: &Received<'_>) -> Result<(), Failure> {
-        self.try_deliver(event).await.map_err(|it| it.failure)
+        self.try_deliver(event)
+            .await
+            .map_err(|failed| failed.failure)
     }
 
     async fn try_deliver(&self, event: &Received<'_>) -> Result<(), FailedAttempt> {
@@ -104,7 +106,8 @@ impl Scenario {
         work.backlog.take_if(|_| !has_backlog);
         let engine = Engine::with_processor(queue.clone(), None, Arc::new(work), Limits::default());
         let running = Arc::clone(&engine);
-        let running = tokio::spawn(async move { running.pull_on(&mut KeyTasks::default()).await });
+        let running =
+            tokio::spawn(async move { running.pull_loop(&mut KeyTasks::default()).await });
         let backlog = engine.work.backlog_worker();
         let monitor = tokio::spawn(async move {
             while let Some(backlog) = &backlog {
@@ -150,7 +153,7 @@ impl Scenario {
         let attempts = self.destination().call.attempts.lock().unwrap();
         attempts
             .iter()
-            .filter(|(_, it)| *it == status)
+            .filter(|(_, actual)| *actual == status)
             .map(|(id, _)| id.clone())
             .collect()
     }
@@ -191,7 +194,7 @@ async fn an_outage_of_24_hours_parks_nothing_and_keeps_the_order() {
 
 #[tokio::test(start_paused = true)]
 async fn delivery_resumes_within_seconds_of_a_short_outage() {
-    for (outage, within) in [(3, 2), (10, 3), (60, 9)] {
+    for (outage, time_limit) in [(3, 2), (10, 3), (60, 9)] {
         for (count, has_backlog) in [(1, false), (4, false), (1, true), (4, true)] {
             let ids = &["a1", "b2", "c3", "d4"][..count];
             let scenario = Scenario::with_backlog(|_| 503, has_backlog);
@@ -200,7 +203,7 @@ async fn delivery_resumes_within_seconds_of_a_short_outage() {
             }
             sleep(seconds(outage)).await;
             scenario.respond(|_| 200);
-            sleep(seconds(within)).await;
+            sleep(seconds(time_limit)).await;
             assert_eq!(scenario.attempts(200).len(), ids.len(), "after {outage} s");
         }
     }
@@ -220,8 +223,12 @@ async fn park_a_poison_event(has_backlog: bool) {
     sleep(Duration::from_hours(1)).await;
     assert!(scenario.destination().breaker.is_open() && scenario.parked("p").await.is_none());
     // Delays are random, so allow the longest: each counted attempt follows the next delivery by at most `retry.most`.
-    let Backoff { attempts, most, .. } = scenario.engine.work.routing.load().backoff;
-    let longest = (seconds(1) + most) * attempts;
+    let Backoff {
+        attempts,
+        most: max_delay,
+        ..
+    } = scenario.engine.work.routing.load().backoff;
+    let longest = (seconds(1) + max_delay) * attempts;
     for n in 1..=usize::try_from(longest.as_secs()).unwrap() {
         scenario.send(&format!("a{n}"));
         sleep(seconds(1)).await;
@@ -317,7 +324,7 @@ async fn a_replay_during_an_outage_ends_after_the_configured_attempts() {
     }
     sleep(Duration::from_hours(1)).await;
     let parking = &*scenario.engine.work.parking;
-    asked(parking, CommandKind::Retry, None).await;
+    run_command(parking, CommandKind::Retry, None).await;
     // The replay takes every probe, 30 s apart. Only its last delay, which is random up to 32 s, can make it miss one.
     timeout(seconds(9 * 30 + 2), scenario.engine.retries())
         .await

@@ -8,7 +8,7 @@ use super::*;
 
 #[tokio::test(start_paused = true)]
 async fn an_event_that_waits_for_its_next_attempt_is_not_sent_after_skip_drop_or_stop() {
-    for (what, seen, left) in [
+    for (kind, seen, remaining) in [
         (CommandKind::Skip, &["a1"][..], 0),
         (CommandKind::Drop, &[], 0),
         (CommandKind::Stop, &[], 2),
@@ -18,55 +18,55 @@ async fn an_event_that_waits_for_its_next_attempt_is_not_sent_after_skip_drop_or
             let rig = TestEngine::new();
             fill(&*rig.parking, "a", 2).await;
             rig.effects.fail("a0", retry_after(wait), 1);
-            asked(&*rig.parking, CommandKind::Retry, None).await;
-            rig.during(async |_| {
+            run_command(&*rig.parking, CommandKind::Retry, None).await;
+            rig.run_scenario(async |_| {
                 sleep(seconds(1)).await;
-                asked(&*rig.parking, what, None).await;
+                run_command(&*rig.parking, kind, None).await;
                 sleep(seconds(9)).await;
             })
             .await;
-            assert_eq!(rig.effects.seen(), seen, "{what:?} {wait}");
-            assert_eq!(rig.amount().await.events, left);
+            assert_eq!(rig.effects.seen(), seen, "{kind:?} {wait}");
+            assert_eq!(rig.amount().await.events, remaining);
         }
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_rate_of_a_retry_is_each_keys_and_that_of_a_replay_is_shared() {
-    for (what, expected) in [(CommandKind::Retry, 18), (CommandKind::Replay, 6)] {
+async fn the_retry_rate_is_per_key_and_the_replay_rate_is_shared() {
+    for (kind, expected) in [(CommandKind::Retry, 18), (CommandKind::Replay, 6)] {
         let rig = TestEngine::new();
         for key in ["a", "b", "c"] {
             fill(&*rig.parking, key, 9).await;
         }
         let command = Command {
             rate: 2,
-            ..command(what, None)
+            ..command(kind, None)
         };
         command.run(&*rig.parking, 1).await.unwrap();
         let stopping = rig
-            .during(async |_| sleep(Duration::from_millis(2_700)).await)
+            .run_scenario(async |_| sleep(Duration::from_millis(2_700)).await)
             .await;
         assert_eq!((rig.effects.seen().len(), stopping), (expected, seconds(0)));
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn many_keys_are_all_counted_and_retried_a_bounded_number_at_once() {
+async fn many_keys_are_all_counted_and_retried_with_bounded_concurrency() {
     let mut rig = TestEngine::new();
     rig.limits.max_bytes = 7 << 20;
     for key in 0..1_010 {
         fill(&*rig.parking, &format!("{key}."), 1).await;
     }
-    rig.during(async |work| {
+    rig.run_scenario(async |work| {
         sleep(seconds(1)).await;
         assert_metric(work, "parked_keys 1010\n");
-        asked(&*rig.parking, CommandKind::Retry, None).await;
+        run_command(&*rig.parking, CommandKind::Retry, None).await;
         sleep(seconds(4)).await;
         assert_metric(work, "parked_events 0\n");
     })
     .await;
     assert_eq!(rig.effects.seen().len(), 1_010);
-    assert_eq!(rig.effects.at_work.lock().unwrap().1, 7);
+    assert_eq!(rig.effects.in_flight.lock().unwrap().1, 7);
 }
 
 #[tokio::test(start_paused = true)]
@@ -75,10 +75,10 @@ async fn an_event_that_fails_again_parks_its_key_again_with_all_attempts_and_a_b
     fill(&*rig.parking, "a", 2).await;
     rig.effects
         .fail("a0", Failure::Permanent("€".repeat(1 << 20)), 1);
-    asked(&*rig.parking, CommandKind::Retry, None).await;
-    rig.during(async |_| sleep(seconds(9)).await).await;
+    run_command(&*rig.parking, CommandKind::Retry, None).await;
+    rig.run_scenario(async |_| sleep(seconds(9)).await).await;
     assert!(rig.effects.seen().is_empty());
-    let row = asked(&*rig.parking, CommandKind::List, None)
+    let row = run_command(&*rig.parking, CommandKind::List, None)
         .await
         .keys
         .remove(0);
@@ -89,7 +89,7 @@ async fn an_event_that_fails_again_parks_its_key_again_with_all_attempts_and_a_b
 }
 
 #[tokio::test(start_paused = true)]
-async fn dead_letters_take_their_place_in_the_key_whatever_sequences_their_queue_gives_them() {
+async fn dead_letters_are_parked_in_order_regardless_of_their_queue_sequence_numbers() {
     for from in [0, 100, 900] {
         let rig = TestEngine::new();
         let event = |n: u64, sequence| sample("a", &format!("a{n}"), sequence + n).received(n);
@@ -100,7 +100,7 @@ async fn dead_letters_take_their_place_in_the_key_whatever_sequences_their_queue
         for n in [0, 1, 3, 4, 5, 7] {
             rig.dead.send(event(n, from));
         }
-        rig.during(async |_| {
+        rig.run_scenario(async |_| {
             sleep(seconds(1)).await;
             rig.queue.send(event(8, 100));
             sleep(seconds(1)).await;
@@ -112,14 +112,14 @@ async fn dead_letters_take_their_place_in_the_key_whatever_sequences_their_queue
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_predecessor_that_comes_during_an_attempt_of_its_successor_is_not_forgotten() {
+async fn a_predecessor_that_arrives_during_an_attempt_of_its_successor_is_not_lost() {
     use hookgate_delivery::testing::numbered;
     let mut rig = TestEngine::new();
     (rig.effects.guards_sequence, rig.effects.slow) = (true, seconds(4));
     rig.effects.fail("a3", Failure::OutOfOrder("a2".into()), 2);
     rig.queue.send(numbered("a3", "3", 1));
     rig.queue.send(numbered("a1", "1", 2));
-    rig.during(async |_| {
+    rig.run_scenario(async |_| {
         while rig.effects.seen().is_empty() {
             sleep(seconds(1)).await;
         }

@@ -19,18 +19,20 @@ struct LimitedApplication {
 
 impl Deliver for LimitedApplication {
     async fn deliver(&self, event: &Received<'_>) -> Result<(), Failure> {
-        self.try_deliver(event).await.map_err(|it| it.failure)
+        self.try_deliver(event)
+            .await
+            .map_err(|failed| failed.failure)
     }
 
     async fn try_deliver(&self, event: &Received<'_>) -> Result<(), FailedAttempt> {
         let (prefix, until) = *self.limit.lock().unwrap();
-        let left = until.duration_since(Instant::now());
-        let is_accepted = left.is_zero() || !event.id.starts_with(prefix);
+        let remaining = until.duration_since(Instant::now());
+        let is_accepted = remaining.is_zero() || !event.id.starts_with(prefix);
         self.requests.lock().unwrap().push(is_accepted);
         sleep(Duration::from_millis(10)).await;
         is_accepted
             .then_some(())
-            .ok_or(FailedAttempt::rate_limited(left))
+            .ok_or(FailedAttempt::rate_limited(remaining))
     }
 
     fn max_age(&self) -> Option<Duration> {
@@ -192,7 +194,7 @@ async fn a_held_or_slowly_paced_destination_does_not_delay_another() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_limit_counts_for_a_retried_key_so_that_the_retry_ends() {
+async fn rate_limited_attempts_count_for_a_retried_key_so_that_the_retry_ends() {
     for has_backlog in [false, true] {
         let worker = LimitedWorker::start(has_backlog, Duration::ZERO);
         let store = &*worker.rig.parking;
@@ -202,7 +204,7 @@ async fn a_limit_counts_for_a_retried_key_so_that_the_retry_ends() {
             .await
             .unwrap();
         worker.limit("");
-        asked(store, CommandKind::Retry, None).await;
+        run_command(store, CommandKind::Retry, None).await;
         sleep(seconds(22)).await;
         assert_eq!(worker.counts("app"), (0, 1));
     }

@@ -24,25 +24,28 @@ impl FakeBroker {
 }
 
 impl TestEngine {
-    /// Creates an engine whose queue contains `keys` keys with `each` events per key.
-    pub(super) fn filled(keys: u64, each: u64) -> Self {
+    /// Creates an engine whose queue contains `keys` keys with `events_per_key` events per key.
+    pub(super) fn filled(keys: u64, events_per_key: u64) -> Self {
         let rig = Self::new();
-        for n in 0..keys * each {
-            let key = n / each;
-            rig.queue
-                .send(sample(&key.to_string(), &format!("{key}.{}", n % each), n));
+        for n in 0..keys * events_per_key {
+            let key = n / events_per_key;
+            rig.queue.send(sample(
+                &key.to_string(),
+                &format!("{key}.{}", n % events_per_key),
+                n,
+            ));
         }
         rig
     }
 
-    /// Runs the engine until `story` completes, then stops the engine. Returns how long the shutdown took.
-    pub(super) async fn during(
+    /// Runs the engine until `scenario` completes, then stops the engine. Returns how long the shutdown took.
+    pub(super) async fn run_scenario(
         &self,
-        story: impl AsyncFnOnce(&Processor<Effects, FileParking>),
+        scenario: impl AsyncFnOnce(&Processor<Effects, FileParking>),
     ) -> Duration {
         let engine = self.engine();
         let ((), stopped) = tokio::join!(engine.run(), async {
-            story(&engine.work).await;
+            scenario(&engine.work).await;
             self.stop.cancel();
             Instant::now()
         });
@@ -54,16 +57,16 @@ impl TestEngine {
 async fn nothing_is_started_after_an_event_that_could_not_be_acknowledged() {
     let rig = TestEngine::filled(1, 3);
     rig.queue.state().loses_receipts = true;
-    rig.during(async |_| sleep(seconds(5)).await).await;
+    rig.run_scenario(async |_| sleep(seconds(5)).await).await;
     assert_eq!(rig.effects.seen(), ["0.0"]);
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_waiting_event_is_given_up_when_the_queue_is_silent_for_a_whole_visibility() {
+async fn a_waiting_event_is_abandoned_when_the_queue_is_unresponsive_for_the_visibility_timeout() {
     let mut rig = TestEngine::filled(1, 2);
     (rig.has_backlog, rig.queue.state().latency) = (false, seconds(999));
     rig.effects.fail("0.0", retry_after(70), 1);
-    rig.during(async |work| {
+    rig.run_scenario(async |work| {
         sleep(seconds(90)).await;
         assert_metric(work, "receipts_lost_total 1");
     })
@@ -75,10 +78,10 @@ async fn a_waiting_event_is_given_up_when_the_queue_is_silent_for_a_whole_visibi
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_event_that_comes_again_while_it_is_at_work_has_one_effect() {
+async fn an_event_received_again_while_in_flight_is_delivered_once() {
     let mut rig = TestEngine::filled(1, 2);
     rig.effects.slow = seconds(10);
-    rig.during(async |_| {
+    rig.run_scenario(async |_| {
         sleep(seconds(1)).await;
         rig.queue.expire();
         sleep(seconds(40)).await;
@@ -92,34 +95,34 @@ async fn an_event_that_comes_again_while_it_is_at_work_has_one_effect() {
 async fn heartbeats_do_not_wait_for_each_other_at_a_slow_queue() {
     let mut rig = TestEngine::filled(5, 10);
     (rig.queue.state().latency, rig.effects.slow) = (seconds(8), seconds(15));
-    rig.during(async |_| sleep(seconds(151)).await).await;
+    rig.run_scenario(async |_| sleep(seconds(151)).await).await;
     assert!(rig.queue.is_empty());
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_lease_asks_for_no_time_beyond_12_hours_and_ends_then() {
+async fn a_lease_is_not_extended_beyond_12_hours_and_then_expires() {
     let queue = FakeBroker::default();
-    let began = Instant::now();
+    let started_at = Instant::now();
     let visibility = Duration::from_hours(9);
     let lease = Lease::new(
         Arc::new(queue.clone()),
         vec!["r".into()],
-        began,
+        started_at,
         visibility,
         &CancellationToken::new(),
         Arc::default(),
     );
     Arc::clone(&lease).keep().await;
     assert_eq!(queue.state().hidden, [seconds(9 * 3600 - 10)]);
-    assert_eq!(began.elapsed(), seconds(12 * 3600 - 10));
+    assert_eq!(started_at.elapsed(), seconds(12 * 3600 - 10));
     assert!(!lease.is_held() && lease.over().is_cancelled());
 }
 
 #[tokio::test]
-async fn a_panic_parks_its_key_and_others_go_on() {
+async fn a_panic_parks_its_key_and_other_keys_continue() {
     let rig = TestEngine::filled(1, 1);
     rig.queue.send(sample("p", "panic", 7));
-    rig.until(async || rig.queue.is_empty()).await;
+    rig.run_until(async || rig.queue.is_empty()).await;
     let parked = parking::first(&*rig.parking, "p").await.unwrap().unwrap();
     assert_eq!(parked.failed.unwrap().error, "the handler panicked: a bug");
     assert_eq!(rig.effects.seen(), ["0.0"]);
@@ -136,19 +139,19 @@ async fn an_outage_uses_up_no_attempts_once_the_circuit_is_open() {
         },
         20,
     );
-    rig.during(async |_| sleep(seconds(100)).await).await;
+    rig.run_scenario(async |_| sleep(seconds(100)).await).await;
     assert_eq!(rig.effects.seen(), ["0.0", "0.1"]);
 }
 
 #[tokio::test(start_paused = true)]
-async fn attempts_that_stand_in_line_are_not_made_once_the_circuit_is_open() {
+async fn queued_attempts_are_not_made_once_the_circuit_is_open() {
     let mut rig = TestEngine::filled(30, 1);
     rig.effects.pace = Some(Arc::new(Pace::new(1, 0)));
     for key in 0..30 {
         rig.effects
             .fail(&format!("{key}.0"), Failure::transient("500"), 9);
     }
-    rig.during(async |work| {
+    rig.run_scenario(async |work| {
         sleep(seconds(4)).await;
         assert_metric(work, "result=\"transient\"} 3\n");
     })
@@ -156,15 +159,15 @@ async fn attempts_that_stand_in_line_are_not_made_once_the_circuit_is_open() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn concurrency_and_rate_are_kept_and_a_stop_does_not_wait_for_the_line() {
-    for (pace, at_once, done) in [(Pace::new(3, 0), 3, 15), (Pace::new(32, 1), 1, 4)] {
+async fn concurrency_and_rate_are_enforced_and_shutdown_does_not_wait_for_queued_attempts() {
+    for (pace, concurrency, done) in [(Pace::new(3, 0), 3, 15), (Pace::new(32, 1), 1, 4)] {
         let mut rig = TestEngine::filled(50, 1);
         (rig.effects.pace, rig.effects.slow) = (Some(Arc::new(pace)), Duration::from_millis(800));
         let stopping = rig
-            .during(async |_| sleep(Duration::from_millis(3_500)).await)
+            .run_scenario(async |_| sleep(Duration::from_millis(3_500)).await)
             .await;
         assert!(stopping < seconds(1), "{stopping:?}");
-        assert_eq!(rig.effects.at_work.lock().unwrap().1, at_once);
+        assert_eq!(rig.effects.in_flight.lock().unwrap().1, concurrency);
         assert_eq!(
             (rig.effects.seen().len(), rig.queue.state().waiting.len()),
             (done, 50 - done)
@@ -173,37 +176,40 @@ async fn concurrency_and_rate_are_kept_and_a_stop_does_not_wait_for_the_line() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_drain_ends_in_time_and_gives_back_what_it_cut_off() {
-    for (latency, given_back) in [(0, 3), (999, 0)] {
+async fn a_drain_ends_on_time_and_releases_aborted_events() {
+    for (latency, released) in [(0, 3), (999, 0)] {
         let mut rig = TestEngine::filled(1, 3);
         (rig.queue.state().latency, rig.effects.slow) = (seconds(latency), seconds(999));
-        let stopping = rig.during(async |_| sleep(seconds(1)).await).await;
+        let stopping = rig.run_scenario(async |_| sleep(seconds(1)).await).await;
         assert!((30..=32).contains(&stopping.as_secs()), "{stopping:?}");
-        assert_eq!(rig.queue.state().waiting.len(), given_back);
+        assert_eq!(rig.queue.state().waiting.len(), released);
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_event_whose_deletion_a_drain_cut_off_is_not_delivered_again() {
+async fn an_event_whose_deletion_was_aborted_by_a_drain_is_not_delivered_again() {
     let mut rig = TestEngine::filled(1, 2);
-    rig.queue.state().refusals.insert("1", throttled(999));
-    rig.during(async |_| sleep(seconds(1)).await).await;
+    rig.queue
+        .state()
+        .injected_errors
+        .insert("1", throttled(999));
+    rig.run_scenario(async |_| sleep(seconds(1)).await).await;
     rig.queue.expire();
     rig.stop = CancellationToken::new();
-    rig.during(async |_| sleep(seconds(1)).await).await;
+    rig.run_scenario(async |_| sleep(seconds(1)).await).await;
     assert_eq!(rig.effects.seen(), ["0.0", "0.1"]);
     assert!(rig.queue.is_empty());
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_late_pull_gives_up_only_the_keys_that_the_queue_does_not_confirm() {
+async fn a_late_pull_abandons_only_the_keys_that_the_queue_does_not_confirm() {
     let rig = TestEngine::new();
-    rig.queue.state().refusals = BTreeMap::from([
+    rig.queue.state().injected_errors = BTreeMap::from([
         ("2", vec![BrokerError::Lost("over".into())]),
         ("3", throttled(2)),
         ("4", throttled(999)),
     ]);
-    rig.during(async |work| {
+    rig.run_scenario(async |work| {
         sleep(seconds(70)).await;
         for (n, key) in (1..).zip(["fresh", "lost", "throttled", "unanswered"]) {
             rig.queue.send(sample(key, key, n));

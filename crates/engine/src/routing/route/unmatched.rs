@@ -30,9 +30,9 @@ pub struct UnmatchedRules {
 }
 
 impl RouteIndex {
-    /// Returns a tenant's setting. `own` has its routes, if the management API defines it.
-    pub fn unmatched_for(&self, own: Option<&Self>, tenant: &str) -> Unmatched {
-        let rule = own.unwrap_or(self).tenant_rule(tenant);
+    /// Returns a tenant's setting. `tenant_index` has its routes, if the management API defines it.
+    pub fn unmatched_for(&self, tenant_index: Option<&Self>, tenant: &str) -> Unmatched {
+        let rule = tenant_index.unwrap_or(self).tenant_rule(tenant);
         rule.unmatched.unwrap_or(self.unmatched.default)
     }
 
@@ -47,18 +47,21 @@ impl RouteIndex {
     /// Returns whether an event is skipped if no route matches it. `kind` may also be the name of the source's plugin.
     pub fn skips_unmatched(
         &self,
-        own: Option<&Self>,
+        tenant_index: Option<&Self>,
         tenant: &str,
         source: &str,
         kind: &str,
     ) -> bool {
-        if source == SYSTEM || self.unmatched_for(own, tenant) == Unmatched::Park {
+        if source == SYSTEM || self.unmatched_for(tenant_index, tenant) == Unmatched::Park {
             return false;
         }
         let plugin = kind.split('.').next().unwrap_or_default();
         // The operator's routes say nothing about the events that a tenant wants at its own destinations.
-        let counts_global = !own.unwrap_or(self).tenant_rule(tenant).has_destinations;
-        own.into_iter().chain([self]).any(|index| {
+        let counts_global = !tenant_index
+            .unwrap_or(self)
+            .tenant_rule(tenant)
+            .has_destinations;
+        tenant_index.into_iter().chain([self]).any(|index| {
             index.of_tenant(tenant).any(|(position, route)| {
                 (counts_global || position >= index.unmatched.global_routes)
                     && route.names_source(source)

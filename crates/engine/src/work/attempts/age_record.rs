@@ -94,7 +94,7 @@ impl<'a, P: Parking> AgeRecord<'a, P> {
         let log = |error: &ParkingError| {
             if let Some(line) = self.telemetry.parking_line("age") {
                 tracing::warn!(
-                    target: LOG_TARGET, %error, id = self.event.id, left_out = line.left_out,
+                    target: LOG_TARGET, %error, id = self.event.id, left_out = line.suppressed,
                     "the age of a failing event is not stored"
                 );
             }

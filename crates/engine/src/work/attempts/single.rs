@@ -4,7 +4,7 @@ use std::pin::pin;
 use std::time::Duration;
 
 use hookgate_delivery::breaker::ProbeOrder;
-use hookgate_delivery::broker::REST;
+use hookgate_delivery::broker::RETRY_DELAY;
 use hookgate_delivery::clock::wall_ms;
 use hookgate_delivery::destination::{Deliver, TemplatedHead, Turn, report};
 use hookgate_delivery::failpoint;
@@ -59,7 +59,7 @@ impl<'a, D: Deliver, P: Parking> AttemptSeries<'a, D, P> {
         mut delay: Duration,
         has_failed: bool,
         error: &str,
-        hold: &impl WorkLease,
+        lease: &impl WorkLease,
     ) -> Result<(Turn<'a>, Option<FetchedMessage<'a>>), SeriesEnd> {
         let destination = self.destination;
         let mut is_store_down = false;
@@ -86,10 +86,12 @@ impl<'a, D: Deliver, P: Parking> AttemptSeries<'a, D, P> {
                 Ok((turn, large.fetch(self.message, share, telemetry).await?))
             });
             match self
-                .wait_for(turn, waiting, has_failed, error, hold)
+                .wait_for(turn, waiting, has_failed, error, lease)
                 .await?
             {
-                Err(PayloadError::Unavailable { .. }) => (delay, is_store_down) = (REST, true),
+                Err(PayloadError::Unavailable { .. }) => {
+                    (delay, is_store_down) = (RETRY_DELAY, true);
+                }
                 turn => return turn.map_err(|lost| self.failure(lost.to_string())),
             }
         }
@@ -120,12 +122,11 @@ impl<'a, D: Deliver, P: Parking> AttemptSeries<'a, D, P> {
         delay: Duration,
         has_failed: bool,
         error: &str,
-        hold: &impl WorkLease,
+        lease: &impl WorkLease,
     ) -> Result<TurnResult, SeriesEnd> {
-        let name = self.name;
-        let active = self.active;
+        let Self { name, active, .. } = *self;
         let breaker = &self.destination.breaker;
-        let ((permit, _place), fetched) = self.next_turn(delay, has_failed, error, hold).await?;
+        let ((permit, _slot), fetched) = self.next_turn(delay, has_failed, error, lease).await?;
         let resolved = fetched.as_ref().map(|fetched| {
             Received::read(&fetched.message).map(|event| Box::new((event, InputCache::default())))
         });
@@ -135,25 +136,24 @@ impl<'a, D: Deliver, P: Parking> AttemptSeries<'a, D, P> {
         let (event, cache) = resolved
             .as_deref()
             .map_or((self.event, self.cache), |(event, cache)| (event, cache));
-        let is_reshaped = active.declaration.reshaper.is_some();
         let mut items = Ok(Items::Original);
-        if is_reshaped || !self.filters.is_empty() {
+        if active.declaration.reshaper.is_some() || !self.filters.is_empty() {
             let waiting = Waiting {
                 delay: Duration::ZERO,
                 has_failed,
                 breaker,
             };
-            let made = Box::pin(self.items(event, cache));
-            let made = self.wait_for(made, waiting, false, error, hold).await?;
-            items = made
+            let render = Box::pin(self.items(event, cache));
+            let rendered = self.wait_for(render, waiting, false, error, lease).await?;
+            items = rendered
                 .transpose()
                 .ok_or(SeriesEnd::Undelivered(Undelivered::Filtered))?;
         }
         // After the process was suspended, the permit can arrive before the expired lease's token is cancelled.
-        if !hold.lasts().await {
+        if !lease.lasts().await {
             return Err(CANCELLED);
         }
-        if let Some(end) = self.effect_of_reloads(error) {
+        if let Some(end) = self.end_after_reloads(error) {
             return Err(end);
         }
         let telemetry = &self.work.telemetry;
@@ -166,14 +166,14 @@ impl<'a, D: Deliver, P: Parking> AttemptSeries<'a, D, P> {
         }
         failpoint::here(failpoint::BEFORE_EFFECT);
         let mut response = telemetry.history.capture(self.event);
-        let began = Instant::now();
+        let started_at = Instant::now();
         let outage = breaker.time_open();
         let span = (telemetry.start_span)(event, name);
         let traced = span.as_ref().map(|span| span.propagate(event));
         let event = traced.as_deref().unwrap_or(event);
         let outcome = match items {
             Err(failed) => Err(failed),
-            Ok(ref items) if is_reshaped => {
+            Ok(ref items) if active.declaration.reshaper.is_some() => {
                 let batch = ItemBatch {
                     name,
                     active,
@@ -182,18 +182,17 @@ impl<'a, D: Deliver, P: Parking> AttemptSeries<'a, D, P> {
                     permit: &permit.throttle,
                     replay: None,
                 };
-                match Box::pin(self.work.items().send(batch, event, hold, &mut response)).await {
+                match Box::pin(self.work.items().send(batch, event, lease, &mut response)).await {
                     Some(outcome) => outcome,
                     None if breaker.is_paused() || !permit.throttle.is_valid() => {
                         return Ok(TurnResult::Interrupted);
                     }
-                    None => return Err(self.effect_of_reloads(error).unwrap_or(CANCELLED)),
+                    None => return Err(self.end_after_reloads(error).unwrap_or(CANCELLED)),
                 }
             }
             Ok(_) => {
-                self.destination
-                    .send(event, &TemplatedHead::default(), &mut response)
-                    .await
+                let head = TemplatedHead::default();
+                self.destination.send(event, &head, &mut response).await
             }
         };
         if response.is_unsent {
@@ -203,7 +202,7 @@ impl<'a, D: Deliver, P: Parking> AttemptSeries<'a, D, P> {
         if let Some(span) = span {
             span.end(&outcome);
         }
-        Ok(self.record_attempt(outcome, response, began.elapsed(), outage))
+        Ok(self.record_attempt(outcome, response, started_at.elapsed(), outage))
     }
 
     fn record_attempt(

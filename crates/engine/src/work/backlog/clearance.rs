@@ -42,12 +42,12 @@ impl Clearance {
         *position <= *self.last
     }
 
-    pub fn holds_for<D>(&self, rules: &RouteRules<'_, D>) -> bool {
+    pub fn is_valid_for<D>(&self, rules: &RouteRules<'_, D>) -> bool {
         self.routes == rules.routes.digest
     }
 }
 
-/// The result of [`BacklogWorker::clear_the_way`].
+/// The result of [`BacklogWorker::perform_handovers`].
 pub(super) enum Way {
     /// The handovers are done. Without a clearance, the key's records have to be read again.
     Free(Option<Clearance>),
@@ -63,36 +63,37 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
     ) -> Result<Option<Clearance>, ParkingError> {
         let records = key.refresh_all().await?;
         let routing = self.work.routing.load();
-        Ok(key.record().and_then(|own| {
-            let rules = RouteRules::new(&routing, own);
+        Ok(key.record().and_then(|own_record| {
+            let rules = RouteRules::new(&routing, own_record);
             let is_blocked =
-                (records.iter()).any(|record| rules.blocks(record, &own.id.destination));
-            (!is_blocked).then(|| Clearance::new(&rules, own))
+                (records.iter()).any(|record| rules.blocks(record, &own_record.id.destination));
+            (!is_blocked).then(|| Clearance::new(&rules, own_record))
         }))
     }
 
     /// Performs the handovers from and to the destination of `key`, which must not be leased. `event` is one of its entries.
-    pub(super) async fn clear_the_way(
+    pub(super) async fn perform_handovers(
         &self,
         key: &mut KeyBacklog,
         event: &Event,
     ) -> Result<Way, ParkingError> {
         let mut records = key.refresh_all().await?;
-        let Some(own) = key.record().cloned() else {
+        let Some(own_record) = key.record().cloned() else {
             return Ok(Way::Free(None));
         };
-        let name = &*own.id.destination;
+        let name = &*own_record.id.destination;
         if self.work.routing.tenant_mode(event, Some(name)).await != Some(TenantMode::Deliver) {
             return Ok(Way::Free(None));
         }
         let routing = self.work.routing.load_full();
-        let rules = RouteRules::new(&routing, &own);
+        let rules = RouteRules::new(&routing, &own_record);
         // An operator's retry can move entries that a review has left in place.
-        let is_retried =
-            |record: &KeyRecord| record.id == own.id && own.state == BacklogState::Retry;
+        let is_retried = |record: &KeyRecord| {
+            record.id == own_record.id && own_record.state == BacklogState::Retry
+        };
         records.retain(|record| rules.blocks(record, name) || is_retried(record));
         // The key's own entries leave even if it then has to wait for others.
-        records.sort_by_key(|record| record.id != own.id);
+        records.sort_by_key(|record| record.id != own_record.id);
         let mut is_recorded = true;
         for record in &records {
             if self.is_outdated(&rules, record) {
@@ -105,7 +106,9 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
                 .backlog
                 .key(record.id.clone(), Some(record.clone()));
             if (is_retried(record) || self.is_involved(&mut source, &rules, name).await?)
-                && let Some(release) = self.take_entries(&mut source, &own, event, &rules).await?
+                && let Some(release) = self
+                    .take_entries(&mut source, &own_record, event, &rules)
+                    .await?
             {
                 return Ok(Way::Blocked(release));
             }
@@ -114,15 +117,15 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
         }
         // Workers with other routes can keep a review from being recorded, but their entries are later events.
         Ok(Way::Free(
-            (!is_recorded).then(|| Clearance::new(&rules, &own)),
+            (!is_recorded).then(|| Clearance::new(&rules, &own_record)),
         ))
     }
 
-    /// Performs the handover of `source` for which `event` waits in `own`. Returns how it waits if that is not possible yet.
+    /// Performs the handover of `source` for which `event` waits in `own_record`. Returns how it waits if that is not possible yet.
     async fn take_entries(
         &self,
         source: &mut KeyBacklog,
-        own: &KeyRecord,
+        own_record: &KeyRecord,
         event: &Event,
         rules: &RouteRules<'_, D>,
     ) -> Result<Option<Release>, ParkingError> {
@@ -134,14 +137,14 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
         }
         if rules.needs_operator(record) {
             let fills_gap =
-                record.first.starts_with(guard::PLACE_PREFIX) && own.first < record.first;
+                record.first.starts_with(guard::POSITION_PREFIX) && own_record.first < record.first;
             if !fills_gap {
                 let error = format!(
                     "{BEHIND_PARKED} `{}`, which the routes now send here: it continues when they are retried or dropped",
                     record.id.destination
                 );
                 return Ok(Some(Release::Suspended(unattempted_at(
-                    &own.id.destination,
+                    &own_record.id.destination,
                     error,
                 ))));
             }

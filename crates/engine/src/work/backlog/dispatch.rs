@@ -66,7 +66,7 @@ pub(crate) struct DispatchProgress {
     /// The destinations that have received the event or have an entry for it.
     pub done: Vec<String>,
     /// Whether a progress record was written.
-    pub is_noted: bool,
+    pub is_recorded: bool,
     /// Whether filters have excluded any destination.
     pub is_filtered: bool,
     pub outcome: DispatchOutcome,
@@ -134,7 +134,7 @@ struct Dispatch<'a, D, P, H> {
     received: &'a Received<'a>,
     routed: &'a FilterResult<'a>,
     records: &'a [KeyRecord],
-    hold: &'a H,
+    lease: &'a H,
     /// Held while the progress record is written, because each write replaces the whole record.
     progress: Mutex<DispatchProgress>,
 }
@@ -147,7 +147,7 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
         event: &Event,
         lookup: &KeyLookup,
         mode: &DispatchMode,
-        hold: &Arc<H>,
+        lease: &Arc<H>,
     ) -> Result<Result<DispatchProgress, FailureRecord>, WorkError> {
         let message = Arc::new((event.whole(), InputCache::default()));
         let routing = self.work.routing.load_full();
@@ -186,7 +186,7 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
             received: &received,
             routed: &routed,
             records: &lookup.records,
-            hold,
+            lease,
             progress: Mutex::new(DispatchProgress {
                 done: lookup.done.clone(),
                 remaining: targets.len(),
@@ -252,7 +252,7 @@ impl<D: Deliver, P: Parking, H: WorkLease + Send + 'static> Dispatch<'_, D, P, A
     ) -> Result<Option<AddReason>, WorkError> {
         let runtime = &self.worker.runtime;
         let lease = Arc::new(MovableLease::new(
-            Arc::clone(self.hold),
+            Arc::clone(self.lease),
             runtime.load.is_crowded(),
         ));
         let mut attempts = self.attempts(target.destination, origin, Arc::clone(&lease));
@@ -277,7 +277,7 @@ impl<D: Deliver, P: Parking, H: WorkLease + Send + 'static> Dispatch<'_, D, P, A
             // Another tenant's hold may end with the next probe.
             let is_due =
                 breaker.is_open() || breaker.throttle.has_limited(tenant) || patience.has_ended();
-            if !(may_move && is_due && self.hold.lasts().await) {
+            if !(may_move && is_due && self.lease.lasts().await) {
                 continue;
             }
             if is_slow {
@@ -379,9 +379,9 @@ impl<D: Deliver, P: Parking, H: WorkLease + Send + 'static> Dispatch<'_, D, P, A
         if progress.remaining > 0 {
             let work = &self.worker.work;
             let backlog = &self.worker.runtime.backlog;
-            let write = || backlog.progress(self.event.known_by(), &progress.done);
-            Box::pin(work.store().retry(self.event.group(), &**self.hold, write)).await?;
-            progress.is_noted = true;
+            let write = || backlog.progress(self.event.idempotency_key(), &progress.done);
+            Box::pin(work.store().retry(self.event.group(), &**self.lease, write)).await?;
+            progress.is_recorded = true;
             failpoint::here(failpoint::AFTER_PROGRESS);
             work.items().finish(self.event, name).await;
         }
@@ -395,7 +395,7 @@ impl<D: Deliver, P: Parking, H: WorkLease + Send + 'static> Dispatch<'_, D, P, A
         reason: AddReason,
     ) -> Result<(KeyBacklog, NewEntry), WorkError> {
         let BacklogWorker { work, runtime } = self.worker;
-        let event = work.store().keep_body(self.event, &**self.hold).await?;
+        let event = work.store().keep_body(self.event, &**self.lease).await?;
         let routed = RoutedEvent {
             routing: self.routing,
             received: self.received,
@@ -425,7 +425,7 @@ impl<D: Deliver, P: Parking, H: WorkLease + Send + 'static> Dispatch<'_, D, P, A
         let mut result = key.add(&mut new, Some(&done)).await;
         while let Err(error) = result {
             work.store()
-                .back_off(self.event.group(), &**self.hold, error)
+                .back_off(self.event.group(), &**self.lease, error)
                 .await?;
             self.check_enabled(target)?;
             result = self.add_again(&mut key, &mut new, &done).await;
@@ -446,7 +446,7 @@ impl<D: Deliver, P: Parking, H: WorkLease + Send + 'static> Dispatch<'_, D, P, A
                 outcome == DispatchOutcome::Followed,
             );
         }
-        (progress.done, progress.is_noted) = (done, true);
+        (progress.done, progress.is_recorded) = (done, true);
         (progress.remaining, progress.outcome) =
             (progress.remaining - 1, progress.outcome.max(outcome));
         drop(progress);
@@ -481,7 +481,12 @@ impl<D: Deliver, P: Parking, H: WorkLease + Send + 'static> Dispatch<'_, D, P, A
         done: &[String],
     ) -> Result<(), ParkingError> {
         key.refresh().await?;
-        let stored = self.worker.work.parking.done(self.event.known_by()).await?;
+        let stored = self
+            .worker
+            .work
+            .parking
+            .done(self.event.idempotency_key())
+            .await?;
         if done.iter().all(|name| stored.contains(name)) {
             Ok(())
         } else {
@@ -497,7 +502,7 @@ impl<D: Deliver, P: Parking, H: WorkLease + Send + 'static> Dispatch<'_, D, P, A
         self.worker
             .work
             .store()
-            .retry(self.event.group(), &**self.hold, write)
+            .retry(self.event.group(), &**self.lease, write)
             .await
     }
 }

@@ -3,7 +3,7 @@
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-use hookgate_delivery::broker::REST;
+use hookgate_delivery::broker::RETRY_DELAY;
 use hookgate_delivery::clock::wall_ms;
 use hookgate_delivery::destination::Deliver;
 use hookgate_delivery::parking::backlog::key::{KeyBacklog, Release, RemovalReason};
@@ -31,7 +31,7 @@ const TIME_SLICE: Duration = Duration::from_secs(1);
 const LEASED_DELAY: Duration = Duration::from_millis(100);
 
 /// The number of interruptions after which an entry is not attempted together with other such entries.
-const SUSPECT: u32 = 2;
+const SUSPECT_THRESHOLD: u32 = 2;
 
 impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
     /// Delivers a key's entries until one fails, none is left, or other keys are to have their turn.
@@ -39,7 +39,7 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
         let mut key = self.runtime.backlog.key(id, None);
         if let Err(error) = self.drain_if_due(&mut key, reason).await {
             self.log_failure(key.id(), &error);
-            self.work.sleep(REST).await;
+            self.work.sleep(RETRY_DELAY).await;
         }
     }
 
@@ -68,7 +68,8 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
         }
         let _resources = match reason {
             DrainReason::Due(drain) => {
-                let is_suspect = record.interrupted + u32::from(record.lease.is_some()) >= SUSPECT;
+                let is_suspect =
+                    record.interrupted + u32::from(record.lease.is_some()) >= SUSPECT_THRESHOLD;
                 let reserved = self.work.stop.run_until_cancelled(drain.reserve(
                     &self.runtime,
                     record.largest,
@@ -108,7 +109,7 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
             let must_yield = || self.postponement(&record, reason).is_some();
             let mut lease = EntryLease::new(key, &entry, state, work);
             lease.must_yield = &must_yield;
-            let began = Instant::now();
+            let started_at = Instant::now();
             let turn = EntryTurn {
                 worker: self,
                 record: &record,
@@ -118,8 +119,8 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
                 reason,
                 own_rate: &own_rate,
             };
-            let turn = lease.during(Box::pin(turn.run()));
-            let result = self.runtime.cut.run_until_cancelled(turn).await;
+            let turn = lease.run_scenario(Box::pin(turn.run()));
+            let result = self.runtime.grace_expired.run_until_cancelled(turn).await;
             // A lease that could not be written ends the turn in the same way as one that was denied.
             let is_unleased = !lease.over().is_cancelled() && !key.is_leased();
             let result = match result.unwrap_or(Ok(EntryResult::Kept(Release::Unchanged))) {
@@ -137,22 +138,24 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
                 if matches!(result, EntryResult::Removed(RemovalReason::Delivered))
                     && let Some(active) = work.routing.load().get(&record.id.destination)
                 {
-                    active.load.drained(began.elapsed(), drain.is_saturated());
+                    active
+                        .load
+                        .drained(started_at.elapsed(), drain.is_saturated());
                 }
             }
             if is_unleased && matches!(result, EntryResult::Kept(_)) {
                 if let Some(delay) = self.postponement(&record, reason) {
                     return key.postpone(delay).await;
                 }
-                work.sleep(REST).await;
+                work.sleep(RETRY_DELAY).await;
             }
             let is_blocked = matches!(result, EntryResult::Blocked);
             next = self
                 .settle(key, &entry, result, continues.then_some(state))
                 .await?;
             if is_blocked && !work.stop.is_cancelled() {
-                match Box::pin(self.clear_the_way(key, &entry.entry.event)).await? {
-                    Way::Free(given) => clearance = given,
+                match Box::pin(self.perform_handovers(key, &entry.entry.event)).await? {
+                    Way::Free(granted) => clearance = granted,
                     Way::Blocked(release) => {
                         return Box::pin(self.postpone(key, state, release)).await;
                     }
@@ -218,7 +221,10 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
         self.runtime.spawn(async move {
             let BacklogWorker { work, runtime } = &worker;
             let lease = EntryLease::new(&mut key, &entry, BacklogState::Waiting, work);
-            let result = runtime.cut.run_until_cancelled(lease.during(attempt)).await;
+            let result = runtime
+                .grace_expired
+                .run_until_cancelled(lease.run_scenario(attempt))
+                .await;
             let result = result
                 .and_then(Result::ok)
                 .unwrap_or(Err(Undelivered::Cancelled));

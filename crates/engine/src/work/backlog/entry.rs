@@ -37,11 +37,11 @@ impl<D: Deliver> RoutedEvent<'_, D> {
     pub fn entry_after(
         &self,
         records: &[KeyRecord],
-        kept: &Event,
+        kept_event: &Event,
         destination: &str,
         reason: AddReason,
     ) -> NewEntry {
-        let mut new = self.entry(kept, destination, reason);
+        let mut new = self.entry(kept_event, destination, reason);
         let mut others = records
             .iter()
             .filter(|record| record.id.destination != destination)
@@ -56,8 +56,8 @@ impl<D: Deliver> RoutedEvent<'_, D> {
         new
     }
 
-    /// Returns the entry for one destination. `kept` is the event as the store must hold it.
-    pub fn entry(&self, kept: &Event, destination: &str, reason: AddReason) -> NewEntry {
+    /// Returns the entry for one destination. `kept_event` is the event as the store must hold it.
+    pub fn entry(&self, kept_event: &Event, destination: &str, reason: AddReason) -> NewEntry {
         let Self {
             routing,
             received,
@@ -67,7 +67,7 @@ impl<D: Deliver> RoutedEvent<'_, D> {
             .get(destination)
             .filter(|to| to.destination.call.guards_sequence())
             .and_then(|_| guard::sequence(received).ok())
-            .map(guard::place);
+            .map(guard::sequence_position);
         let owned = |names: Vec<&str>| names.into_iter().map(str::to_owned).collect();
         let mut matched = [&routed.selected[..], &routed.excluded].concat();
         matched.sort_unstable();
@@ -83,9 +83,9 @@ impl<D: Deliver> RoutedEvent<'_, D> {
         };
         NewEntry {
             is_guarded: guarded.is_some(),
-            position: guarded.unwrap_or_else(|| kept.sequence.clone()),
+            position: guarded.unwrap_or_else(|| kept_event.sequence.clone()),
             entry: BacklogEntry {
-                event: kept.clone(),
+                event: kept_event.clone(),
                 added_at: wall_ms(),
                 route,
                 moved_from: None,

@@ -211,16 +211,16 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
         let reached = [record.served(&stored.route), successors.clone()].concat();
         telemetry.history.event(&stored.event);
         for name in without(successors, &routed.excluded) {
-            let Ok(kept) = self.work.large.keep(&stored.event).await else {
+            let Ok(kept_event) = self.work.large.keep(&stored.event).await else {
                 return Ok(false);
             };
-            let mut new = event.entry(&kept, name, inherited_reason(record));
+            let mut new = event.entry(&kept_event, name, inherited_reason(record));
             new.entry
                 .route
                 .others
                 .retain(|other| reached.contains(&other.as_str()));
             // An event that was parked in the provider's sequence has lost its place in the queue's.
-            if !new.is_guarded && new.position.starts_with(guard::PLACE_PREFIX) {
+            if !new.is_guarded && new.position.starts_with(guard::POSITION_PREFIX) {
                 new.position.clone_from(&entry.position);
             }
             new.entry.moved_from = Some(record.id.destination.clone());

@@ -1,6 +1,6 @@
 //! Routes the events that have waited while their tenant was paused or unknown.
 
-use hookgate_delivery::broker::REST;
+use hookgate_delivery::broker::RETRY_DELAY;
 use hookgate_delivery::destination::Deliver;
 use hookgate_delivery::failpoint;
 use hookgate_delivery::parking::backlog::key::{Release, RemovalReason};
@@ -26,7 +26,7 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
     ) -> Result<EntryResult, ParkingError> {
         let routing = &*self.work.routing.load_full();
         let routed = routing.filter_once(received, event);
-        let progress = ReservedKey::HeldProgress(&event.sequence, event.known_by()).encode();
+        let progress = ReservedKey::HeldProgress(&event.sequence, event.idempotency_key()).encode();
         let mut done = self.work.parking.done(&progress).await?;
         done.extend(
             without(&record.served(route), &done)
@@ -41,8 +41,8 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
             return Ok(EntryResult::Kept(Release::Parked(failed)));
         };
         for name in without(&routed.selected, &done) {
-            let Ok(kept) = self.work.large.keep(event).await else {
-                return Ok(EntryResult::Kept(Release::Later(REST, None)));
+            let Ok(kept_event) = self.work.large.keep(event).await else {
+                return Ok(EntryResult::Kept(Release::Later(RETRY_DELAY, None)));
             };
             let mut key = self
                 .runtime
@@ -55,7 +55,7 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
                 received,
                 routed,
             }
-            .entry_after(&records, &kept, name, inherited_reason(record));
+            .entry_after(&records, &kept_event, name, inherited_reason(record));
             key.add_with_progress(&mut new, Some((&progress, &done)))
                 .await?;
             self.work.telemetry.history.waiting(event, name, false);

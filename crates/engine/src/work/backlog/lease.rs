@@ -31,7 +31,7 @@ pub(super) struct EntryLease<'a> {
     is_held: AtomicBool,
     /// The age of the lease when the entry's turn began.
     initial_age: Duration,
-    over: CancellationToken,
+    cancellation: CancellationToken,
     telemetry: &'a Telemetry,
     /// Returns whether the key has to give up its place instead of waiting in it.
     pub must_yield: &'a (dyn Fn() -> bool + Sync),
@@ -53,7 +53,7 @@ impl<'a> EntryLease<'a> {
             key: Mutex::new((key, granted)),
             entry,
             state,
-            over: work.stop.child_token(),
+            cancellation: work.stop.child_token(),
             telemetry: &work.telemetry,
             must_yield: &|| false,
         }
@@ -63,7 +63,7 @@ impl<'a> EntryLease<'a> {
     async fn renew(&self, fresh: Duration) -> bool {
         let (key, granted) = &mut *self.key.lock().await;
         if granted.is_some_and(|at| at.elapsed() < fresh) {
-            return !self.over.is_cancelled();
+            return !self.cancellation.is_cancelled();
         }
         let now = Instant::now();
         let result = key.lease(&self.entry.position, self.state).await;
@@ -73,18 +73,18 @@ impl<'a> EntryLease<'a> {
                 if granted.replace(now).is_none() {
                     failpoint::here(failpoint::AFTER_LEASE);
                 }
-                return !self.over.is_cancelled();
+                return !self.cancellation.is_cancelled();
             }
-            Ok(LeaseResult::Denied) => self.over.cancel(),
+            Ok(LeaseResult::Denied) => self.cancellation.cancel(),
             Ok(LeaseResult::Parked(failed)) => {
                 report_parked(self.telemetry, &self.entry.entry.event, &failed);
                 self.telemetry.event("parked");
-                self.over.cancel();
+                self.cancellation.cancel();
             }
             Err(error) => {
                 if let Some(line) = self.telemetry.parking_line("lease") {
                     tracing::warn!(
-                        target: LOG_TARGET, %error, key = key.id().key, left_out = line.left_out,
+                        target: LOG_TARGET, %error, key = key.id().key, left_out = line.suppressed,
                         "the lease on a key of the backlog could not be written"
                     );
                 }
@@ -99,7 +99,7 @@ impl<'a> EntryLease<'a> {
     }
 
     /// Runs `work` and renews the lease meanwhile, so that no other worker takes over the key during a long attempt.
-    pub async fn during<T>(&self, work: impl Future<Output = T>) -> T {
+    pub async fn run_scenario<T>(&self, work: impl Future<Output = T>) -> T {
         let renewals = async {
             let mut age = self.initial_age;
             loop {
@@ -119,7 +119,7 @@ impl<'a> EntryLease<'a> {
 
 impl WorkLease for EntryLease<'_> {
     fn over(&self) -> &CancellationToken {
-        &self.over
+        &self.cancellation
     }
 
     async fn lasts(&self) -> bool {
@@ -168,7 +168,7 @@ mod tests {
         sleep(lease_duration() / 10 * 9).await;
 
         let lease = EntryLease::new(&mut key, &entry, BacklogState::Waiting, &work);
-        lease.during(sleep(lease_duration() / 5)).await;
+        lease.run_scenario(sleep(lease_duration() / 5)).await;
         assert!(key.lease_age().unwrap() < lease_duration() / 2);
     }
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
-use hookgate_delivery::broker::REST;
+use hookgate_delivery::broker::RETRY_DELAY;
 use hookgate_delivery::clock::wall_ms;
 use hookgate_delivery::destination::Deliver;
 use hookgate_delivery::parking::backlog::settings::BacklogSettings;
@@ -30,13 +30,13 @@ const READ_TIMEOUT: Duration = Duration::from_secs(2);
 impl BacklogRuntime {
     /// Returns a snapshot that is no older than this call, unless the store is slow or failing.
     pub async fn current(&self) -> Arc<BacklogSnapshot> {
-        let (request, ended) = oneshot::channel();
+        let (request, receiver) = oneshot::channel();
         let mut requests = self.poll_requests.lock().await;
         requests.retain(|request| !request.is_closed());
         requests.push(request);
         drop(requests);
         self.refresh.notify_one();
-        let _ = timeout(READ_TIMEOUT, ended).await;
+        let _ = timeout(READ_TIMEOUT, receiver).await;
         self.backlog.snapshot.load_full()
     }
 }
@@ -48,7 +48,11 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
         let worker = self.clone();
         self.runtime.spawn(async move {
             let sweeps = Box::pin(worker.sweep_until_stopped());
-            worker.runtime.cut.run_until_cancelled(sweeps).await;
+            worker
+                .runtime
+                .grace_expired
+                .run_until_cancelled(sweeps)
+                .await;
         });
         let clean = async {
             loop {
@@ -71,11 +75,11 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
             if let Err(error) = self.poll(is_full || !requests.is_empty()).await {
                 if let Some(line) = self.work.telemetry.parking_line("overview") {
                     tracing::error!(
-                        target: LOG_TARGET, %error, left_out = line.left_out,
+                        target: LOG_TARGET, %error, left_out = line.suppressed,
                         "the parking store failed: backlogs and pauses cannot be read"
                     );
                 }
-                sleep(REST).await;
+                sleep(RETRY_DELAY).await;
             }
             drop(requests);
             let interval = self.runtime.backlog.store.poll_interval();

@@ -8,7 +8,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize};
 use std::time::Duration;
 
-use hookgate_delivery::broker::BATCH;
+use hookgate_delivery::broker::BATCH_SIZE;
 use hookgate_delivery::clock::wall_ms;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -34,12 +34,12 @@ const MAX_WAIT_WHEN_LATE: Duration = Duration::from_millis(250);
 const MAX_WAIT_WHEN_CROWDED: Duration = Duration::from_millis(200);
 
 /// A destination that completes an attempt within this time, including the wait for its limits, is keeping up.
-const QUICK: Duration = Duration::from_millis(125);
+const HEALTHY_LATENCY: Duration = Duration::from_millis(125);
 
 impl DestinationLoad {
     /// Records how long the delivery of an entry took. `is_saturated` says whether other due entries are waiting.
     pub(super) fn drained(&self, took: Duration, is_saturated: bool) {
-        if took < QUICK || (took < MAX_WAIT && !is_saturated) {
+        if took < HEALTHY_LATENCY || (took < MAX_WAIT && !is_saturated) {
             self.set_slow(false);
         }
     }
@@ -48,7 +48,7 @@ impl DestinationLoad {
 /// How much of the worker all destinations occupy together.
 #[derive(Debug)]
 pub(crate) struct WorkerLoad {
-    held: AtomicUsize,
+    waiting_messages: AtomicUsize,
     /// The number of events that any destination has accepted straight from the queue.
     deliveries: AtomicU64,
     /// The value of `max_in_flight`.
@@ -58,7 +58,7 @@ pub(crate) struct WorkerLoad {
 impl WorkerLoad {
     pub fn new(capacity: usize) -> Self {
         Self {
-            held: AtomicUsize::new(0),
+            waiting_messages: AtomicUsize::new(0),
             deliveries: AtomicU64::new(0),
             capacity,
         }
@@ -70,7 +70,7 @@ impl WorkerLoad {
 
     /// Returns whether the worker will soon stop receiving messages.
     pub(super) fn is_crowded(&self) -> bool {
-        self.held.load(Relaxed) > (self.capacity / 4 * 3).max(BATCH)
+        self.waiting_messages.load(Relaxed) > (self.capacity / 4 * 3).max(BATCH_SIZE)
     }
 }
 
@@ -105,7 +105,7 @@ impl<'a, D> Patience<'a, D> {
         received_at: u64,
     ) -> Self {
         active.load.held.fetch_add(pending.count, Relaxed);
-        worker.held.fetch_add(pending.count, Relaxed);
+        worker.waiting_messages.fetch_add(pending.count, Relaxed);
         Self {
             active,
             worker,
@@ -133,7 +133,7 @@ impl<'a, D> Patience<'a, D> {
         let waited = self.started.elapsed();
         let is_stalled = self.deliveries == deliveries;
         let is_blocking = is_stalled
-            && self.active.load.held.load(Relaxed) > (self.worker.capacity / 4).max(BATCH);
+            && self.active.load.held.load(Relaxed) > (self.worker.capacity / 4).max(BATCH_SIZE);
         if waited < CHECK_INTERVAL {
             // So short a stall matters only while other destinations have traffic for which there will soon be no room.
             let are_others_busy = self.worker.deliveries.load(Relaxed) != self.worker_deliveries;
@@ -153,7 +153,9 @@ impl<'a, D> Patience<'a, D> {
 impl<D> Drop for Patience<'_, D> {
     fn drop(&mut self) {
         self.active.load.held.fetch_sub(self.pending.count, Relaxed);
-        self.worker.held.fetch_sub(self.pending.count, Relaxed);
+        self.worker
+            .waiting_messages
+            .fetch_sub(self.pending.count, Relaxed);
     }
 }
 

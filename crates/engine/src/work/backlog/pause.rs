@@ -60,14 +60,14 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
 
     /// Removes some of the pauses of deleted destinations. Every worker reads all pauses, and tenants can create any number.
     pub(super) async fn remove_deleted_pauses(&self) -> Result<(), ParkingError> {
-        const AT_ONCE: usize = 100;
+        const BATCH_SIZE: usize = 100;
         let Some(refresh) = self.work.routing.refresh.get() else {
             return Ok(());
         };
         let mut settings = self.runtime.backlog.snapshot.load().settings.clone();
         let mut names: Vec<_> = settings.recorded_names().cloned().collect();
         names.retain(|name| self.former_owner(name).is_some());
-        for name in fastrand::choose_multiple(names, AT_ONCE) {
+        for name in fastrand::choose_multiple(names, BATCH_SIZE) {
             // This worker may not know a new destination yet.
             if let Some(tenant) = self.former_owner(&name)
                 && refresh(tenant.to_owned()).await
@@ -107,7 +107,7 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
                 && let Some(line) = self.work.telemetry.parking_line("pause")
             {
                 tracing::warn!(
-                    target: LOG_TARGET, %error, destination = name, left_out = line.left_out,
+                    target: LOG_TARGET, %error, destination = name, left_out = line.suppressed,
                     "a destination's pause is not stored yet"
                 );
             }

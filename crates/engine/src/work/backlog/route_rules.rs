@@ -52,26 +52,28 @@ impl<'a, D: Deliver> RouteRules<'a, D> {
         self.matched(route).contains(&destination)
     }
 
-    /// Judges by the types that a record lists whether an entry could go to a destination for which `is_asked` is true.
-    fn may_go_to(&self, record: &KeyRecord, is_asked: impl Fn(&str) -> bool) -> bool {
-        let own = &*record.id.destination;
+    /// Judges by the types that a record lists whether an entry could go to a destination for which `is_requested` is true.
+    fn may_go_to(&self, record: &KeyRecord, is_requested: impl Fn(&str) -> bool) -> bool {
+        let own_destination = &*record.id.destination;
         !record.lists_all_routes()
             || record.routes().any(|route| {
                 let mut names = self.matched(route);
-                if names.contains(&own) {
+                if names.contains(&own_destination) {
                     names = without(&names, &record.served(route));
                 }
-                names.iter().any(|name| *name != own && is_asked(name))
+                names
+                    .iter()
+                    .any(|name| *name != own_destination && is_requested(name))
             })
     }
 
     /// Returns whether a record may have entries to hand over.
     pub fn needs_review(&self, record: &KeyRecord) -> bool {
-        let own = &*record.id.destination;
-        let is_unmatched = |route| !self.is_matched(route, own);
+        let own_destination = &*record.id.destination;
+        let is_unmatched = |route| !self.is_matched(route, own_destination);
         if record.is_held() {
             false
-        } else if record.check.is_settled(&self.routes, own) {
+        } else if record.check.is_settled(&self.routes, own_destination) {
             // The destination's routes may have changed and changed back.
             !record.check.is_complete(&self.routes) && record.routes().any(is_unmatched)
         } else {
@@ -130,22 +132,22 @@ impl<'a, D: Deliver> RouteRules<'a, D> {
 
     /// Returns whether the reason for a suspension may have ended. `records` include the key's parked records.
     pub fn may_resume(&self, record: &KeyRecord, records: &[KeyRecord]) -> bool {
-        let own = &*record.id.destination;
+        let own_destination = &*record.id.destination;
         let is_awaited = |other: &KeyRecord| {
             self.needs_operator(other)
                 && other.check.is_complete(&self.routes)
-                && self.may_precede(other, own)
+                && self.may_precede(other, own_destination)
         };
-        let can_deliver = self.routes.names(own) && !records.iter().any(is_awaited);
+        let can_deliver = self.routes.names(own_destination) && !records.iter().any(is_awaited);
         !self.needs_operator(record) && (can_deliver || self.needs_review(record))
     }
 
-    fn replacement(&self, record: &KeyRecord, placed: &PlacedEntry) -> Replacement<'a> {
-        let own = &*record.id.destination;
-        let route = &placed.entry.route;
+    fn replacement(&self, record: &KeyRecord, entry: &PlacedEntry) -> Replacement<'a> {
+        let own_destination = &*record.id.destination;
+        let route = &entry.entry.route;
         let known = match &route.matched {
             Some(names) => names.iter().map(String::as_str).collect(),
-            None => [record.served(route), vec![own]].concat(),
+            None => [record.served(route), vec![own_destination]].concat(),
         };
         let mut found = if route.may_stand_for_others() {
             Replacement {
@@ -154,14 +156,16 @@ impl<'a, D: Deliver> RouteRules<'a, D> {
             }
         } else {
             self.routing
-                .replacement(route, &known, placed.entry.added_at, own)
+                .replacement(route, &known, entry.entry.added_at, own_destination)
         };
         // An earlier review has made the copies, or has seen that none are needed.
-        if !found.is_certain && (!route.may_stand_for_others() || self.is_matched(route, own)) {
+        if !found.is_certain
+            && (!route.may_stand_for_others() || self.is_matched(route, own_destination))
+        {
             let is_settled = |name| record.check.is_settled(&self.routes, name);
-            let is_done = is_settled(own)
-                || record.check.is_copied(&self.routes, &placed.position)
-                || record.is_in_copied_range(&self.routes, placed);
+            let is_done = is_settled(own_destination)
+                || record.check.is_copied(&self.routes, &entry.position)
+                || record.is_in_copied_range(&self.routes, entry);
             found
                 .successors
                 .retain(|name| !is_done && !is_settled(name));
@@ -185,22 +189,22 @@ impl<'a, D: Deliver> RouteRules<'a, D> {
     }
 
     /// Returns `None` if an entry just stays.
-    pub fn handover(&self, record: &KeyRecord, placed: &PlacedEntry) -> Option<Handover<'a>> {
-        let own = &*record.id.destination;
-        let route = &placed.entry.route;
-        let is_matched = self.is_matched(route, own);
+    pub fn handover(&self, record: &KeyRecord, entry: &PlacedEntry) -> Option<Handover<'a>> {
+        let own_destination = &*record.id.destination;
+        let route = &entry.entry.route;
+        let is_matched = self.is_matched(route, own_destination);
         if is_matched && !route.may_stand_for_others() {
             return None;
         }
         let Replacement {
             mut successors,
             is_certain,
-        } = self.replacement(record, placed);
+        } = self.replacement(record, entry);
         let is_retry = !is_matched && self.applies_routes(record);
         if successors.is_empty() && !is_retry {
             return None;
         }
-        let message = placed.entry.event.whole();
+        let message = entry.entry.event.whole();
         let cache = InputCache::default();
         let received = Received::read_unresolved(&message).ok()?;
         let routed = self
@@ -211,7 +215,7 @@ impl<'a, D: Deliver> RouteRules<'a, D> {
         }
         if successors.is_empty()
             && is_retry
-            && record.check.is_copied(&self.routes, &placed.position)
+            && record.check.is_copied(&self.routes, &entry.position)
         {
             return Some(Handover {
                 successors,
@@ -220,9 +224,10 @@ impl<'a, D: Deliver> RouteRules<'a, D> {
             });
         }
         // A destination that this worker has never known may be in another worker's configuration.
-        let is_dropped =
-            self.routing.drops(route) || (self.is_removed(record) && self.routing.knows(own));
-        if successors.is_empty() && is_retry && (is_dropped || !self.routes.names(own)) {
+        let is_dropped = self.routing.drops(route)
+            || (self.is_removed(record) && self.routing.is_known_destination(own_destination));
+        if successors.is_empty() && is_retry && (is_dropped || !self.routes.names(own_destination))
+        {
             successors = without(&routed.selected, &record.served(route));
             // A destination that was undecided has had its own entry.
             let was_matched =

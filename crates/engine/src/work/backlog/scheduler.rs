@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use hookgate_delivery::broker::REST;
+use hookgate_delivery::broker::RETRY_DELAY;
 use hookgate_delivery::clock::wall_ms;
 use hookgate_delivery::destination::Deliver;
 use hookgate_delivery::destination::pace::Pace;
@@ -30,7 +30,7 @@ const KEYS_PER_SLOT: usize = 4;
 const KEYS_PER_CONNECTION: usize = 4;
 
 /// The number of due keys that one search returns.
-const PAGE: usize = 256;
+const PAGE_SIZE: usize = 256;
 
 /// How long the result of a search is used.
 const PAGE_LIFETIME: Duration = Duration::from_secs(1);
@@ -224,10 +224,10 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
     async fn schedule(&self, name: &str, drain: &Arc<DestinationDrain>) {
         let started = Instant::now();
         while self.runtime.backlog.store.is_shared()
-            && !self.work.routing.load().knows(name)
+            && !self.work.routing.load().is_known_destination(name)
             && started.elapsed() < UNKNOWN_GRACE
         {
-            sleep(REST).await;
+            sleep(RETRY_DELAY).await;
         }
         let mut due = DueKeys {
             keys: VecDeque::new(),
@@ -236,7 +236,7 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
         };
         loop {
             while self.work.routing.is_owner_held(name) {
-                sleep(REST).await;
+                sleep(RETRY_DELAY).await;
             }
             let max_keys = self.max_keys(name);
             while lock(&drain.running).len() < max_keys {
@@ -285,13 +285,15 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
     fn take_key(&self, name: &str, keys: &mut VecDeque<String>) -> Option<String> {
         let routing = self.work.routing.load();
         let throttle = routing.get(name).map(|to| &to.destination.breaker.throttle);
-        let probe = throttle.filter(|it| it.is_held()).and_then(|throttle| {
-            // A key starts with its tenant, unless it was replaced by a digest.
-            keys.iter().position(|key| {
-                key.split_once('.')
-                    .is_some_and(|(tenant, _)| throttle.awaits_probe_of(tenant))
-            })
-        });
+        let probe = throttle
+            .filter(|current| current.is_held())
+            .and_then(|throttle| {
+                // A key starts with its tenant, unless it was replaced by a digest.
+                keys.iter().position(|key| {
+                    key.split_once('.')
+                        .is_some_and(|(tenant, _)| throttle.awaits_probe_of(tenant))
+                })
+            });
         keys.remove(probe.unwrap_or(0))
     }
 
@@ -320,11 +322,11 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
                 Err(error) => {
                     if let Some(line) = self.work.telemetry.parking_line("due") {
                         tracing::error!(
-                            target: LOG_TARGET, %error, destination = name, left_out = line.left_out,
+                            target: LOG_TARGET, %error, destination = name, left_out = line.suppressed,
                             "a backlog cannot be read"
                         );
                     }
-                    sleep(REST).await;
+                    sleep(RETRY_DELAY).await;
                 }
             }
         }
@@ -332,7 +334,7 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
 
     async fn search(&self, name: &str, drain: &DestinationDrain) -> Result<DueKeys, ParkingError> {
         let store = &self.runtime.backlog.store;
-        let limit = PAGE + lock(&drain.running).len();
+        let limit = PAGE_SIZE + lock(&drain.running).len();
         let mut found = store.due(name, limit).await?;
         let now = wall_ms();
         let is_cut_off = found.len() == limit;

@@ -1,6 +1,6 @@
 //! Stores the result of an entry's turn, and reports it.
 
-use hookgate_delivery::broker::REST;
+use hookgate_delivery::broker::RETRY_DELAY;
 use hookgate_delivery::destination::Deliver;
 use hookgate_delivery::event::Event;
 use hookgate_delivery::failpoint;
@@ -45,7 +45,7 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
     pub(super) fn log_failure(&self, id: &BacklogId, error: &ParkingError) {
         if let Some(line) = self.work.telemetry.parking_line("backlog") {
             tracing::error!(
-                target: LOG_TARGET, %error, key = id.key, destination = id.destination, left_out = line.left_out,
+                target: LOG_TARGET, %error, key = id.key, destination = id.destination, left_out = line.suppressed,
                 "the parking store failed: this key's backlog waits until it recovers"
             );
         }
@@ -54,7 +54,7 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
     /// Logs a failure and waits. Returns the error if the worker stops.
     async fn back_off(&self, id: &BacklogId, error: ParkingError) -> Result<(), ParkingError> {
         self.log_failure(id, &error);
-        self.work.sleep(REST).await.ok_or(error)
+        self.work.sleep(RETRY_DELAY).await.ok_or(error)
     }
 
     /// Stores an entry's result, retrying until the worker stops. Returns the next entry if the lease was kept for it.
@@ -193,10 +193,11 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
             .await;
         work.items().finish(event, name).await;
         if may_be_partial && is_held {
-            let progress = ReservedKey::HeldProgress(&event.sequence, event.known_by()).encode();
+            let progress =
+                ReservedKey::HeldProgress(&event.sequence, event.idempotency_key()).encode();
             log_deletion(self.runtime.backlog.progress(&progress, &[]).await);
         } else if may_be_partial {
-            Box::pin(forget_items(&*work.parking, name, event.known_by())).await;
+            Box::pin(forget_items(&*work.parking, name, event.idempotency_key())).await;
         }
         match reason {
             RemovalReason::Delivered => {

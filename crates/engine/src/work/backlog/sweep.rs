@@ -49,7 +49,7 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
                 && let Some(line) = self.work.telemetry.parking_line("sweep")
             {
                 tracing::error!(
-                    target: LOG_TARGET, %error, left_out = line.left_out,
+                    target: LOG_TARGET, %error, left_out = line.suppressed,
                     "the parking store failed: waiting events cannot follow changes of the routes"
                 );
             }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use hookgate_delivery::broker::REST;
+use hookgate_delivery::broker::RETRY_DELAY;
 use hookgate_delivery::destination::Deliver;
 use hookgate_delivery::parking::backlog::key::{Release, RemovalReason};
 use hookgate_delivery::parking::backlog::record::{KeyRecord, PlacedEntry};
@@ -197,7 +197,7 @@ impl<D: Deliver, P: Parking> EntryTurn<'_, D, P> {
         }
         if !self
             .clearance
-            .is_some_and(|clearance| clearance.holds_for(rules))
+            .is_some_and(|clearance| clearance.is_valid_for(rules))
         {
             return Some(EntryResult::Blocked);
         }
@@ -263,7 +263,7 @@ impl<D: Deliver, P: Parking> EntryTurn<'_, D, P> {
         Ok(if is_copied {
             FILTERED
         } else {
-            EntryResult::Kept(Release::Later(REST, None))
+            EntryResult::Kept(Release::Later(RETRY_DELAY, None))
         })
     }
 }

@@ -75,9 +75,9 @@ fn event() -> Event {
     sample("a", "e", 1)
 }
 
-/// Makes one attempt, and returns the ids that it has sent. `lasts` is called as each item starts, with the number sent so far.
-async fn attempt(work: &TestProcessor, lasts: impl Fn(usize) -> bool + Sync) -> Vec<String> {
-    let (sent, result) = send(work, lasts).await;
+/// Makes one attempt, and returns the ids that it has sent. `is_valid` is called as each item starts, with the number sent so far.
+async fn attempt(work: &TestProcessor, is_valid: impl Fn(usize) -> bool + Sync) -> Vec<String> {
+    let (sent, result) = send(work, is_valid).await;
     assert_eq!(result.is_some(), sent.iter().any(|id| id == "e_2"));
     sent
 }
@@ -85,7 +85,7 @@ async fn attempt(work: &TestProcessor, lasts: impl Fn(usize) -> bool + Sync) -> 
 /// Like [`attempt`], and also returns the result.
 async fn send(
     work: &TestProcessor,
-    lasts: impl Fn(usize) -> bool + Sync,
+    is_valid: impl Fn(usize) -> bool + Sync,
 ) -> (Vec<String>, Option<Result<(), FailedAttempt>>) {
     let message = event().whole();
     let current = work.routing.load_full();
@@ -107,7 +107,7 @@ async fn send(
     };
     let seen = &active.destination.call.0;
     let lease = CheckedLease(CancellationToken::new(), || {
-        lasts(seen.lock().unwrap().len())
+        is_valid(seen.lock().unwrap().len())
     });
     let result = Box::pin(work.items().send(batch, &received, &lease, &mut response)).await;
     let sent = std::mem::take(&mut *seen.lock().unwrap());
@@ -115,7 +115,7 @@ async fn send(
 }
 
 async fn has_progress(work: &TestProcessor) -> bool {
-    let key = ReservedKey::SentItems(None, "app", event().known_by()).encode();
+    let key = ReservedKey::SentItems(None, "app", event().idempotency_key()).encode();
     !work.parking.done(&key).await.unwrap().is_empty()
 }
 
@@ -154,17 +154,17 @@ async fn the_progress_of_a_batch_lasts_until_its_message_is_deleted() {
 
 #[tokio::test]
 async fn removing_a_half_sent_batch_deletes_its_progress() {
-    for what in [CommandKind::Skip, CommandKind::Drop] {
+    for kind in [CommandKind::Skip, CommandKind::Drop] {
         let (work, _directory) = processor(splitting());
         attempt(&work, |sent| sent == 0).await;
         skip::park_for_all(&work, "rejected").await;
         assert!(has_progress(&work).await);
         let command = Command {
-            what,
+            what: kind,
             ..Command::default()
         };
         Box::pin(command.run(&*work.parking, 1)).await.unwrap();
-        assert!(!has_progress(&work).await, "{what:?}");
+        assert!(!has_progress(&work).await, "{kind:?}");
     }
 }
 
@@ -193,10 +193,10 @@ fn one_per_second(items: usize) -> Arc<crate::routing::Routing<crate::work::test
 async fn events_that_become_ready_together_after_their_turns_keep_to_the_rate() {
     let (work, _directory) = processor(Declaration::default());
     work.routing.current.store(one_per_second(1));
-    let began = Instant::now();
+    let started_at = Instant::now();
     for second in 0..3 {
         assert_eq!(send(&work, |_| true).await.0, ["e"]);
-        assert_eq!(began.elapsed().as_secs(), second);
+        assert_eq!(started_at.elapsed().as_secs(), second);
     }
 }
 
@@ -208,7 +208,7 @@ async fn only_events_with_items_use_up_the_rate() {
         let message = event().whole();
         let received = Received::read(&message).unwrap();
         let lease = CheckedLease(CancellationToken::new(), || true);
-        let began = Instant::now();
+        let started_at = Instant::now();
         for _ in 0..5 {
             let selection = Selection {
                 name: "app",
@@ -221,6 +221,6 @@ async fn only_events_with_items_use_up_the_rate() {
             let attempts = selection.deliver(&work, &received, Origin::Backlog, &lease);
             assert!(Box::pin(attempts).await.is_ok());
         }
-        assert_eq!(began.elapsed().as_secs(), seconds);
+        assert_eq!(started_at.elapsed().as_secs(), seconds);
     }
 }

@@ -24,7 +24,7 @@ use crate::work::{Processor, WorkError, WorkLease};
 const RECORD_AFTER: Duration = Duration::from_secs(1);
 
 fn key(event: &Event) -> String {
-    ReservedKey::OwedDestinations(event.known_by()).encode()
+    ReservedKey::OwedDestinations(event.idempotency_key()).encode()
 }
 
 /// The difference between an event's recorded destinations and its routes.

@@ -36,7 +36,7 @@ impl AwaitedRoutes {
             && self.destinations.iter().all(|name| routes.names(name))
     }
 
-    fn of(parked: &ParkedEvent) -> Option<Self> {
+    fn from_parked(parked: &ParkedEvent) -> Option<Self> {
         let failed = parked
             .failed
             .as_ref()
@@ -109,7 +109,7 @@ pub(crate) async fn resume_unrouted<D: Deliver, P: Parking>(
         let Some(first) = view.first(&key.0).await? else {
             continue;
         };
-        let cause = AwaitedRoutes::of(&first);
+        let cause = AwaitedRoutes::from_parked(&first);
         if has_returned(&cause) {
             let mut change = Change::retry_for(&first.event, wall_ms());
             change.audit.rate = AUTOMATIC_RATE;

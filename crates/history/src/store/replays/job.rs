@@ -6,7 +6,7 @@ use uuid::Uuid;
 use crate::store::search::Filter;
 
 /// The time without a renewal after which a job is shown as waiting for a worker, in milliseconds.
-const STALE: u64 = 15_000;
+const STALE_AFTER_MS: u64 = 15_000;
 
 /// An operator's request to send past events again.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -93,7 +93,7 @@ pub struct ReplayCounts {
 }
 
 impl ReplayCounts {
-    fn of(&mut self, outcome: ReplayOutcome) -> &mut u64 {
+    fn counter_mut(&mut self, outcome: ReplayOutcome) -> &mut u64 {
         match outcome {
             ReplayOutcome::Delivered => &mut self.delivered,
             ReplayOutcome::Skipped => &mut self.skipped,
@@ -106,12 +106,12 @@ impl ReplayCounts {
 
     /// Counts one event.
     pub fn add(&mut self, outcome: ReplayOutcome) {
-        *self.of(outcome) += 1;
+        *self.counter_mut(outcome) += 1;
     }
 
     /// Returns the number of events with this outcome.
     pub fn get(mut self, outcome: ReplayOutcome) -> u64 {
-        *self.of(outcome)
+        *self.counter_mut(outcome)
     }
 
     /// Returns the number of events that have any outcome.
@@ -218,7 +218,10 @@ impl Replay {
             } else {
                 ReplayState::Completed
             }
-        } else if self.renewal.is_none_or(|renewal| renewal.at + STALE < now) {
+        } else if self
+            .renewal
+            .is_none_or(|renewal| renewal.at + STALE_AFTER_MS < now)
+        {
             ReplayState::Waiting
         } else if self.progress.is_selected {
             ReplayState::Running

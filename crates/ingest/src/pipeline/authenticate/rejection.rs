@@ -26,14 +26,14 @@ const MAX_NAME: usize = 64;
 
 impl RejectHints {
     /// Diagnoses why the plugin rejected a delivery. `fuel` is the WebAssembly fuel that the rejecting call consumed.
-    pub(super) fn of(
+    pub(super) fn new(
         kind: RejectKind,
         ready: &ReadySource,
         delivery: &Arc<Delivery>,
         fuel: u64,
     ) -> Self {
         match kind {
-            RejectKind::BadSignature => Self::of_bad_signature(ready, delivery, fuel),
+            RejectKind::BadSignature => Self::for_bad_signature(ready, delivery, fuel),
             RejectKind::MissingSignature => Self {
                 has_headers: Some(credential_headers(delivery)),
                 ..Self::default()
@@ -42,16 +42,16 @@ impl RejectHints {
         }
     }
 
-    fn of_bad_signature(ready: &ReadySource, delivery: &Arc<Delivery>, fuel: u64) -> Self {
+    fn for_bad_signature(ready: &ReadySource, delivery: &Arc<Delivery>, fuel: u64) -> Self {
         let setup = &ready.setup;
         let Explanation {
-            would_fit,
+            would_match: would_fit,
             signs_path,
             encoding,
         } = ready.plugin.explain(delivery, setup, fuel);
         let url = match &setup.public_url {
             Some(public_url) => Some(delivery.shown_url(public_url)),
-            None => signs_path.then(|| Url::of(&delivery.target).shown()),
+            None => signs_path.then(|| Url::parse(&delivery.target).shown()),
         };
         Self {
             url,
@@ -101,7 +101,7 @@ impl DeliveryLog {
         hints: impl FnOnce() -> RejectHints,
     ) -> Outcome {
         self.telemetry.rejected(&source.metrics, kind.as_str());
-        let hints = source.metrics.refused(kind.as_str()).map(|line| {
+        let hints = source.metrics.record_rejection(kind.as_str()).map(|line| {
             let hints = hints();
             tracing::info!(
                 target: target::PIPELINE,
@@ -112,7 +112,7 @@ impl DeliveryLog {
                 odd_secret = hints.odd_secret,
                 encoding = hints.encoding,
                 has_headers = hints.has_headers,
-                left_out = line.left_out,
+                left_out = line.suppressed,
                 "rejected"
             );
             hints
@@ -133,11 +133,11 @@ impl Authenticator {
     ) -> Outcome {
         let reason = describe_staleness(source, age(delivery, signed_at));
         if self.clock_is_wrong.load(Ordering::Relaxed) {
-            if let Some(line) = source.metrics.refused("wrong-clock") {
+            if let Some(line) = source.metrics.record_rejection("wrong-clock") {
                 tracing::warn!(
                     target: target::PIPELINE,
                     reason,
-                    left_out = line.left_out,
+                    left_out = line.suppressed,
                     "signed time is outside the tolerance, but this machine's clock is wrong: \
                      refused with 503"
                 );
@@ -173,11 +173,11 @@ impl Authenticator {
         reason: &str,
     ) -> Outcome {
         self.telemetry.rejected(&source.metrics, "configuration");
-        if let Some(line) = source.metrics.refused("configuration") {
+        if let Some(line) = source.metrics.record_rejection("configuration") {
             tracing::error!(
                 target: target::PIPELINE,
                 reason,
-                left_out = line.left_out,
+                left_out = line.suppressed,
                 "the source cannot work: refused with 503"
             );
         }
@@ -209,19 +209,19 @@ impl Authenticator {
         };
         if let Some((outcome, hint)) = sender_fault {
             self.telemetry.rejected(&source.metrics, fault.kind());
-            if let Some(line) = source.metrics.refused(fault.kind()) {
+            if let Some(line) = source.metrics.record_rejection(fault.kind()) {
                 tracing::warn!(
                     target: target::PIPELINE,
-                    %plugin, %fault, left_out = line.left_out, "{hint}"
+                    %plugin, %fault, left_out = line.suppressed, "{hint}"
                 );
             }
             return record_rejection(fault.kind(), outcome);
         }
         self.telemetry.plugin_fault(plugin, fault.kind());
-        if let Some(line) = source.metrics.refused("plugin-fault") {
+        if let Some(line) = source.metrics.record_rejection("plugin-fault") {
             tracing::warn!(
                 target: target::PIPELINE,
-                %plugin, %fault, left_out = line.left_out,
+                %plugin, %fault, left_out = line.suppressed,
                 "plugin failed"
             );
         }
@@ -236,14 +236,14 @@ impl Authenticator {
 /// Describes how far a signed timestamp is in the past or future, and by how much it exceeds the source's limit.
 fn describe_staleness(source: &Source, age: i128) -> String {
     let seconds = |ms: u128| format!("{}.{} s", ms / 1000, ms % 1000 / 100);
-    let (what, key, limit) = if age < 0 {
+    let (description, key, limit) = if age < 0 {
         ("in the future", "max_future", source.policy.max_future)
     } else {
         ("ago", "max_age", source.policy.max_age)
     };
     let age = age.unsigned_abs();
     format!(
-        "signed {} {what}, {} more than `{key}` of {} s allows",
+        "signed {} {description}, {} more than `{key}` of {} s allows",
         seconds(age),
         seconds(age.saturating_sub(limit.as_millis())),
         limit.as_secs()

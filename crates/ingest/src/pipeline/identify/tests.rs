@@ -16,7 +16,7 @@ fn delivery(body: &str) -> Delivery {
     }
 }
 
-fn of(delivery: &Delivery, rules: &IdentityRules) -> Fingerprint {
+fn fingerprint_of(delivery: &Delivery, rules: &IdentityRules) -> Fingerprint {
     content(delivery, &Event::default(), &Verification::default(), rules).0
 }
 
@@ -32,7 +32,7 @@ fn extra(pairs: &[(&str, &str)]) -> Event {
 
 /// The digests must equal those of release 0.1.0, so that its claim records and deduplication ids remain valid.
 #[test]
-fn a_plain_deliverys_content_is_what_release_0_1_0_made_of_it() {
+fn a_plain_delivery_has_the_same_fingerprint_as_in_release_0_1_0() {
     let rules = IdentityRules::default();
     let hex = |event: &Event| {
         let (fingerprint, content) =
@@ -70,22 +70,26 @@ fn everything_that_was_authenticated_is_content() {
         delivery.headers.insert(name, HeaderValue::from_static("1"));
         delivery
     };
-    assert_eq!(of(&with("x-other"), &rules), of(&plain, &rules));
+    assert_eq!(
+        fingerprint_of(&with("x-other"), &rules),
+        fingerprint_of(&plain, &rules)
+    );
     let named = with("x-number");
-    let all = [&plain, &get, &query, &path, &named, &delivery("{ }")].map(|of_| of(of_, &rules));
-    let more = content(
+    let all = [&plain, &get, &query, &path, &named, &delivery("{ }")]
+        .map(|input| fingerprint_of(input, &rules));
+    let extended = content(
         &plain,
         &extra(&[("a", "1")]),
         &Verification::default(),
         &rules,
     )
     .0;
-    let all: std::collections::HashSet<_> = all.into_iter().chain([more]).collect();
+    let all: std::collections::HashSet<_> = all.into_iter().chain([extended]).collect();
     assert_eq!(all.len(), 7);
 }
 
 #[test]
-fn a_record_of_version_one_says_nothing_of_what_is_beside_the_body() {
+fn a_version_one_record_covers_only_the_body() {
     let rules = IdentityRules {
         varying: vec!["/n".into()],
         ..IdentityRules::default()
@@ -99,14 +103,14 @@ fn a_record_of_version_one_says_nothing_of_what_is_beside_the_body() {
         );
         content.in_version(1).to_owned()
     };
-    let mut asked = delivery("{}");
-    assert_eq!(in_version_1(&asked).len(), 64);
-    asked.target = "/in/t/s?a=1".into();
-    assert_eq!(in_version_1(&asked), "");
+    let mut request = delivery("{}");
+    assert_eq!(in_version_1(&request).len(), 64);
+    request.target = "/in/t/s?a=1".into();
+    assert_eq!(in_version_1(&request), "");
 }
 
 #[test]
-fn what_changes_from_attempt_to_attempt_is_no_content() {
+fn values_that_vary_between_attempts_do_not_count_as_content() {
     let rules = IdentityRules {
         varying: vec!["/pending".into(), "/0/attempt".into(), "/a/pending".into()],
         ..IdentityRules::default()
@@ -117,7 +121,7 @@ fn what_changes_from_attempt_to_attempt_is_no_content() {
         (r#"[{"attempt":0}]"#, r#"[{"attempt":17}]"#),
     ];
     for (one, two) in same {
-        let both = [one, two].map(|text| of(&delivery(text), &rules));
+        let both = [one, two].map(|text| fingerprint_of(&delivery(text), &rules));
         assert_eq!(both[0], both[1], "{one} {two}");
     }
     let other = [
@@ -128,14 +132,14 @@ fn what_changes_from_attempt_to_attempt_is_no_content() {
         (r#"{"a":"{\"pending\":1}"}"#, r#"{"a":"{\"pending\":2}"}"#),
     ];
     for (one, two) in other {
-        let both = [one, two].map(|text| of(&delivery(text), &rules));
+        let both = [one, two].map(|text| fingerprint_of(&delivery(text), &rules));
         assert_ne!(both[0], both[1], "{one} {two}");
     }
 }
 
 #[test]
-fn verified_content_takes_the_requests_place() {
-    let of = |body: &str, target: &str, verified: u8| {
+fn verified_content_replaces_the_request() {
+    let fingerprint_for = |body: &str, target: &str, verified: u8| {
         let verified = Verification {
             content: Some([verified; 32]),
             ..Verification::default()
@@ -145,8 +149,14 @@ fn verified_content_takes_the_requests_place() {
         let rules = IdentityRules::default();
         content(&delivery, &Event::default(), &verified, &rules).0
     };
-    assert_eq!(of("{}", "/in/t/s", 7), of("{ }", "/in/t/s?a=1", 7));
-    assert_ne!(of("{}", "/in/t/s", 7), of("{}", "/in/t/s", 8));
+    assert_eq!(
+        fingerprint_for("{}", "/in/t/s", 7),
+        fingerprint_for("{ }", "/in/t/s?a=1", 7)
+    );
+    assert_ne!(
+        fingerprint_for("{}", "/in/t/s", 7),
+        fingerprint_for("{}", "/in/t/s", 8)
+    );
 }
 
 #[test]
@@ -164,7 +174,7 @@ fn tokens_and_signatures_in_a_query_make_no_other_event() {
         };
         content(&delivery, &Event::default(), &verified, &rules).0
     };
-    let plain = of(&delivery("{}"), &IdentityRules::default());
+    let plain = fingerprint_of(&delivery("{}"), &IdentityRules::default());
     assert_eq!(with("the-old-token-16", "aa"), plain);
     assert_eq!(with("the-new-token-16", "bb"), plain);
 }
@@ -174,7 +184,7 @@ fn only_parts_that_can_distinguish_events_count_as_content() {
     let rules = IdentityRules {
         content_headers: vec!["x-number".parse().unwrap()],
         hidden_parameters: vec!["token".into()],
-        told_query: Some("a=1&b=2".into()),
+        public_url_query: Some("a=1&b=2".into()),
         ..IdentityRules::default()
     };
     let event = Event::default();

@@ -133,7 +133,7 @@ impl<B: Backend> Acceptor<B> {
         for _ in 0..2 {
             match timeout(
                 self.timing.claim_timeout,
-                self.backend.store().look(pending.key.claim_key()),
+                self.backend.store().get_claim(pending.key.claim_key()),
             )
             .await
             {
@@ -169,12 +169,12 @@ impl<B: Backend> SpillDrain<B> {
 
     /// Looks for the events of other gateways, for at most a tenth of the time.
     async fn poll(&self, mut is_listed: bool) {
-        let mut took = Duration::ZERO;
+        let mut elapsed = Duration::ZERO;
         loop {
-            sleep(self.gateway.pressure.interval().max(10 * took)).await;
-            let began = Instant::now();
+            sleep(self.gateway.pressure.interval().max(10 * elapsed)).await;
+            let started_at = Instant::now();
             if self.list(!is_listed).await {
-                (is_listed, took) = (true, began.elapsed());
+                (is_listed, elapsed) = (true, started_at.elapsed());
             }
         }
     }
@@ -300,7 +300,7 @@ impl<B: Backend> SpillDrain<B> {
         };
         let pending = match event {
             Ok(Ok(pending)) => pending,
-            Ok(Err(RecordFault::Damaged)) => return self.set_aside(&key).await,
+            Ok(Err(RecordFault::Damaged)) => return self.quarantine(&key).await,
             Ok(Err(RecordFault::Newer)) => {
                 self.gateway.acceptor.outages.spill_is_newer(&key);
                 return DrainStep::Failed;
@@ -328,7 +328,7 @@ impl<B: Backend> SpillDrain<B> {
         self.gateway.spill.index.remove(names, entry.delivery);
     }
 
-    async fn set_aside(&self, key: &str) -> DrainStep {
+    async fn quarantine(&self, key: &str) -> DrainStep {
         let renamed = format!("{key}{DAMAGED}");
         if self.store.copy(key, &renamed).await.is_err() || self.store.delete(key).await.is_err() {
             return DrainStep::Failed;

@@ -92,7 +92,7 @@ pub(super) fn encode(pending: &PendingEvent) -> Bytes {
         is_single: pending.is_single,
         possible_duplicate: pending.flags.possible_duplicate,
         content: pending.content.digest.clone(),
-        content_of_version_1: pending.content.of_version_1.clone(),
+        content_of_version_1: pending.content.version_1.clone(),
         ordering: policy.ordering,
         ordering_key: pending.event.ordering_key.clone(),
         response: pending.response.clone(),
@@ -226,7 +226,7 @@ impl SpillRecord {
             fingerprint,
             content: ContentDigests {
                 digest: self.content,
-                of_version_1: self.content_of_version_1,
+                version_1: self.content_of_version_1,
             },
             by_content: self.by_content,
             is_single: self.is_single,
@@ -246,7 +246,7 @@ impl SpillRecord {
             deadline: Instant::now() + ATTEMPT,
             sender: None,
             prepared: None,
-            _hold: Arc::new(()),
+            _resource: Arc::new(()),
         };
         gateway
             .messages

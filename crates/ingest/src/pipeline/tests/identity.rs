@@ -7,21 +7,21 @@ use super::*;
 
 impl<B: Backend> TestGateway<B> {
     async fn named(&self, id: &str, body: &'static str) -> Outcome {
-        self.says(Ok(Verdict::Accept(event(id))));
+        self.set_result(Ok(Verdict::Accept(event(id))));
         self.deliver(body).await
     }
 
-    async fn nameless(&self, body: &'static str) -> Outcome {
-        self.says(Ok(Verdict::Accept(Event::default())));
+    async fn event_without_id(&self, body: &'static str) -> Outcome {
+        self.set_result(Ok(Verdict::Accept(Event::default())));
         self.deliver(body).await
     }
 
     /// Returns the flags of each message.
     fn all_flags(&self) -> Vec<String> {
         let messages = self.messages().into_iter();
-        let flags = messages.map(|held| {
+        let flags = messages.map(|stored| {
             let context: serde_json::Value =
-                serde_json::from_str(held.message.attribute("hookgate").unwrap()).unwrap();
+                serde_json::from_str(stored.message.attribute("hookgate").unwrap()).unwrap();
             context["flags"].to_string()
         });
         flags.collect()
@@ -30,7 +30,7 @@ impl<B: Backend> TestGateway<B> {
     fn ce_ids(&self) -> Vec<String> {
         let messages = self.messages().into_iter();
         messages
-            .map(|held| held.message.attribute("ce-id").unwrap().to_owned())
+            .map(|stored| stored.message.attribute("ce-id").unwrap().to_owned())
             .collect()
     }
 }
@@ -61,7 +61,7 @@ macro_rules! on_both {
 }
 
 async fn another_content<B: Backend>(rig: TestGateway<B>) {
-    let told = [
+    let deliveries = [
         ("e1", "a"),
         ("e1", "b"),
         ("e1", "a"),
@@ -69,7 +69,7 @@ async fn another_content<B: Backend>(rig: TestGateway<B>) {
         ("e1", "c"),
     ];
     let mut new = Vec::new();
-    for (id, body) in told {
+    for (id, body) in deliveries {
         new.push(is_new(&rig.named(id, body).await));
     }
     assert_eq!(new, [true, true, false, false, true]);
@@ -87,14 +87,14 @@ on_both!(
     another_content
 );
 
-async fn every_effect_once<B: Backend>(mut rig: TestGateway<B>) {
+async fn assert_unique_idempotency_keys<B: Backend>(mut rig: TestGateway<B>) {
     rig.policy.no_event_id = NoEventId::Hash;
     rig.policy.redelivery_after = Some(Duration::from_secs(100));
     for _ in 0..2 {
         assert!(is_new(&rig.named("e1", "a").await));
         assert!(is_new(&rig.named("e1", "b").await));
         assert!(is_new(&rig.named("e2", "a").await));
-        assert!(is_new(&rig.nameless("a").await));
+        assert!(is_new(&rig.event_without_id("a").await));
         // In the second round, the events with ids count as redeliveries and the content-based claim has expired. Each
         // must get a new `effect` value.
         rig.clock.advance(Duration::from_secs(401));
@@ -102,8 +102,8 @@ async fn every_effect_once<B: Backend>(mut rig: TestGateway<B>) {
     let messages = rig.messages();
     let effects: std::collections::HashSet<_> = messages
         .iter()
-        .map(|held| {
-            hookgate_message::Received::read(&held.message)
+        .map(|stored| {
+            hookgate_message::Received::read(&stored.message)
                 .unwrap()
                 .effect()
                 .into_owned()
@@ -113,7 +113,7 @@ async fn every_effect_once<B: Backend>(mut rig: TestGateway<B>) {
 }
 on_both!(
     whatever_is_not_a_copy_has_an_effect_of_its_own,
-    every_effect_once
+    assert_unique_idempotency_keys
 );
 
 async fn id_and_content<B: Backend>(mut rig: TestGateway<B>) {
@@ -131,9 +131,9 @@ on_both!(
 
 async fn unsigned_ids<B: Backend>(mut rig: TestGateway<B>) {
     rig.identity.unsigned = vec![EventPart::Id];
-    let told = [("d1", "a"), ("d2", "a"), ("d1", "a"), ("d2", "b")];
+    let deliveries = [("d1", "a"), ("d2", "a"), ("d1", "a"), ("d2", "b")];
     let mut new = Vec::new();
-    for (id, body) in told {
+    for (id, body) in deliveries {
         new.push(is_new(&rig.named(id, body).await));
     }
     // Replaying an old body under a later event's id must not prevent that later event from being accepted.
@@ -159,7 +159,7 @@ on_both!(an_id_of_each_attempt_is_no_events, attempts_ids);
 
 async fn thin_pings<B: Backend>(mut rig: TestGateway<B>) {
     rig.policy.repeat = RepeatPolicy::Deliver;
-    rig.says(Ok(Verdict::Accept(Event::default())));
+    rig.set_result(Ok(Verdict::Accept(Event::default())));
     let both = tokio::join!(rig.deliver("changed"), rig.deliver("changed"));
     assert!(is_new(&both.0) && is_new(&both.1));
     assert!(is_new(&rig.named("e1", "changed").await), "whatever its id");
@@ -173,16 +173,16 @@ on_both!(a_thin_ping_is_always_another_event, thin_pings);
 async fn blank_deliveries<B: Backend>(mut rig: TestGateway<B>) {
     rig.policy.no_event_id = NoEventId::Hash;
     for body in ["", "", " \r\n", " \r\n"] {
-        assert!(is_new(&rig.nameless(body).await));
+        assert!(is_new(&rig.event_without_id(body).await));
     }
     assert_eq!(rig.all_flags(), [r#"["possible-duplicate"]"#; 4]);
     let mut deduplication_ids = std::collections::HashSet::new();
     let mut effects = std::collections::HashSet::new();
-    for held in rig.messages() {
+    for stored in rig.messages() {
         let context: serde_json::Value =
-            serde_json::from_str(held.message.attribute("hookgate").unwrap()).unwrap();
+            serde_json::from_str(stored.message.attribute("hookgate").unwrap()).unwrap();
         assert!(effects.insert(context["effect"].to_string()));
-        assert!(deduplication_ids.insert(held.message.deduplication_id.clone()));
+        assert!(deduplication_ids.insert(stored.message.deduplication_id.clone()));
     }
     assert!(is_new(&rig.named("e1", "").await));
     assert!(!is_new(&rig.named("e1", "").await));
@@ -239,7 +239,7 @@ async fn contents_under_one_id_at_once_are_all_sent_embedded() {
 /// The owner of one event failed after sending its message. A different event with the same id must not be mistaken for
 /// the first.
 #[tokio::test]
-async fn a_lapsed_claim_of_another_event_is_left_to_that_one() {
+async fn an_expired_claim_of_another_event_is_left_to_that_one() {
     let rig = scripted(&[Send::LostAfter, Send::Refused]);
     assert_eq!(rig.named("e1", "a").await, Outcome::Unavailable);
     assert_eq!(rig.messages().len(), 1, "it was sent, and nobody was told");
@@ -272,7 +272,7 @@ on_both!(
 async fn a_chosen_ordering_key_falls_back_to_the_plugins_and_leaves_duplicates_alone() {
     let mut rig = memory();
     rig.policy.no_event_id = NoEventId::Hash;
-    rig.says(Ok(Verdict::Accept(Event {
+    rig.set_result(Ok(Verdict::Accept(Event {
         ordering_key: Some("invoice".into()),
         ..Event::default()
     })));

@@ -20,7 +20,7 @@ struct Weak {
     throttles: AtomicUsize,
     claims: AtomicUsize,
     /// Makes `look` fail while the other store operations succeed.
-    looks_fail: AtomicBool,
+    reads_fail: AtomicBool,
     /// Makes `settle` fail while the other store operations succeed.
     settles_fail: AtomicBool,
     /// Makes `settle` succeed but report that too few replicas confirmed it.
@@ -34,7 +34,7 @@ struct Weak {
 }
 
 impl Weak {
-    fn up(&self) -> Result<&MemoryStore, StoreError> {
+    fn reachable_store(&self) -> Result<&MemoryStore, StoreError> {
         if self.is_down.load(Ordering::SeqCst) {
             return Err(StoreError::Ambiguous("no answer".into()));
         }
@@ -45,38 +45,38 @@ impl Weak {
 impl ClaimStore for Weak {
     async fn claim(&self, request: &ClaimRequest) -> Result<ClaimResult, StoreError> {
         self.claims.fetch_add(1, Ordering::SeqCst);
-        self.up()?.claim(request).await
+        self.reachable_store()?.claim(request).await
     }
 
     async fn settle(&self, settlement: &Settlement) -> Result<Replication, StoreError> {
         if self.settles_fail.load(Ordering::SeqCst) {
             return Err(StoreError::Ambiguous("no answer".into()));
         }
-        let kept = self.up()?.settle(settlement).await?;
+        let kept = self.reachable_store()?.settle(settlement).await?;
         Ok(if self.replicas_miss.load(Ordering::SeqCst) {
-            Replication::ByTooFew
+            Replication::UnderReplicated
         } else {
             kept
         })
     }
 
-    async fn release(&self, key: &str, token: ClaimToken, how: Release) -> Result<(), StoreError> {
-        self.up()?.release(key, token, how).await
+    async fn release(&self, key: &str, token: ClaimToken, mode: Release) -> Result<(), StoreError> {
+        self.reachable_store()?.release(key, token, mode).await
     }
 
-    async fn forget(&self, key: &str, asked: &ReopenRequest) -> Result<bool, StoreError> {
-        let forgotten = self.up()?.forget(key, asked).await;
+    async fn forget(&self, key: &str, request: &ReopenRequest) -> Result<bool, StoreError> {
+        let forgotten = self.reachable_store()?.forget(key, request).await;
         if self.forgets_lost.swap(false, Ordering::SeqCst) {
             return Err(StoreError::Ambiguous("the answer was lost".into()));
         }
         forgotten
     }
 
-    async fn look(&self, key: &str) -> Result<Option<Claim>, StoreError> {
-        if self.looks_fail.load(Ordering::SeqCst) {
+    async fn get_claim(&self, key: &str) -> Result<Option<Claim>, StoreError> {
+        if self.reads_fail.load(Ordering::SeqCst) {
             return Err(StoreError::Ambiguous("no answer".into()));
         }
-        self.up()?.look(key).await
+        self.reachable_store()?.get_claim(key).await
     }
 }
 
@@ -132,7 +132,7 @@ fn weak() -> TestGateway<Weak> {
         is_down: AtomicBool::new(false),
         throttles: AtomicUsize::new(0),
         claims: AtomicUsize::new(0),
-        looks_fail: AtomicBool::new(false),
+        reads_fail: AtomicBool::new(false),
         settles_fail: AtomicBool::new(false),
         replicas_miss: AtomicBool::new(false),
         forgets_lost: AtomicBool::new(false),
@@ -144,7 +144,7 @@ fn weak() -> TestGateway<Weak> {
 }
 
 /// Returns a `Weak` gateway with water marks of 60 and 100 messages and the given queue depth.
-fn pressed(depth: u64) -> TestGateway<Weak> {
+fn under_pressure(depth: u64) -> TestGateway<Weak> {
     let mut rig = weak();
     let limits = PressureLimits {
         high_water: 100,
@@ -154,11 +154,11 @@ fn pressed(depth: u64) -> TestGateway<Weak> {
     rig.reconfigure(|gateway| {
         gateway.pressure.limit(limits);
     });
-    deepen(&rig, depth);
+    set_queue_depth(&rig, depth);
     rig
 }
 
-fn deepen(rig: &TestGateway<Weak>, visible: u64) {
+fn set_queue_depth(rig: &TestGateway<Weak>, visible: u64) {
     let depth = QueueDepth {
         visible,
         ..QueueDepth::default()
@@ -167,7 +167,7 @@ fn deepen(rig: &TestGateway<Weak>, visible: u64) {
 }
 
 impl TestGateway<Weak> {
-    fn down(&self, is_down: bool) {
+    fn set_store_down(&self, is_down: bool) {
         self.gateway
             .backend
             .is_down
@@ -175,19 +175,19 @@ impl TestGateway<Weak> {
     }
 
     async fn event(&self, id: &str) -> Outcome {
-        self.says(Ok(Verdict::Accept(event(id))));
+        self.set_result(Ok(Verdict::Accept(event(id))));
         self.deliver("{}").await
     }
 
-    fn flags(&self, place: usize) -> bool {
+    fn flags(&self, index: usize) -> bool {
         let messages = self.messages();
-        let context = messages[place].message.attribute("hookgate").unwrap();
+        let context = messages[index].message.attribute("hookgate").unwrap();
         context.contains("possible-duplicate")
     }
 
     async fn settled(&self, key: &str) -> Claim {
         for _ in 0..10_000 {
-            if let Ok(Some(claim)) = self.gateway.backend.pair.store.look(key).await
+            if let Ok(Some(claim)) = self.gateway.backend.pair.store.get_claim(key).await
                 && claim.state == ClaimState::Accepted
             {
                 return claim;
@@ -199,11 +199,11 @@ impl TestGateway<Weak> {
 }
 
 #[tokio::test]
-async fn a_queue_too_deep_refuses_new_events_and_answers_known_ones() {
-    let rig = pressed(0);
+async fn a_full_queue_rejects_new_events_and_acknowledges_duplicates() {
+    let rig = under_pressure(0);
     assert!(matches!(rig.event("known").await, Outcome::Accepted(_)));
     rig.settled("t.s.known").await;
-    deepen(&rig, 100);
+    set_queue_depth(&rig, 100);
     let claims = rig.gateway.backend.claims.load(Ordering::SeqCst);
     let refused = rig.event("new").await;
     let Outcome::Overloaded { retry_after, .. } = refused else {
@@ -215,8 +215,8 @@ async fn a_queue_too_deep_refuses_new_events_and_answers_known_ones() {
     let now = rig.gateway.backend.claims.load(Ordering::SeqCst);
     assert_eq!(now, claims, "under pressure the store is only read");
     assert_eq!(rig.messages().len(), 1);
-    deepen(&rig, 79);
-    deepen(&rig, 0);
+    set_queue_depth(&rig, 79);
+    set_queue_depth(&rig, 0);
     assert!(matches!(rig.event("new").await, Outcome::Accepted(_)));
 }
 
@@ -231,35 +231,39 @@ async fn an_event_whose_claim_cannot_be_read_is_accepted_without_counting_agains
         rate: Some(rate),
         ..TenantLimits::default()
     }));
-    for (id, looks_fail, status) in [("e1", true, 202), ("e2", false, 202), ("e3", false, 429)] {
+    for (id, reads_fail, status) in [("e1", true, 202), ("e2", false, 202), ("e3", false, 429)] {
         rig.gateway
             .backend
-            .looks_fail
-            .store(looks_fail, Ordering::SeqCst);
-        assert_eq!(rig.event(id).await.answer(None).status, status, "{id}");
+            .reads_fail
+            .store(reads_fail, Ordering::SeqCst);
+        assert_eq!(
+            rig.event(id).await.into_response(None).status,
+            status,
+            "{id}"
+        );
     }
 }
 
 #[tokio::test]
-async fn under_pressure_another_event_with_a_known_id_is_refused_and_no_duplicate() {
-    let rig = pressed(0);
+async fn under_pressure_another_event_with_a_known_id_is_rejected_and_no_duplicate() {
+    let rig = under_pressure(0);
     assert!(matches!(rig.event("known").await, Outcome::Accepted(_)));
     rig.settled("t.s.known").await;
     let other = async || {
-        rig.says(Ok(Verdict::Accept(event("known"))));
+        rig.set_result(Ok(Verdict::Accept(event("known"))));
         rig.deliver("another content").await
     };
-    deepen(&rig, 100);
+    set_queue_depth(&rig, 100);
     let refused = other().await;
     assert!(matches!(refused, Outcome::Overloaded { .. }), "{refused:?}");
-    deepen(&rig, 0);
+    set_queue_depth(&rig, 0);
     assert!(matches!(other().await, Outcome::Accepted(_)));
     assert_eq!(rig.messages().len(), 2);
 }
 
 #[tokio::test]
-async fn a_lapsed_claim_within_the_window_goes_on_under_pressure_and_an_older_one_does_not() {
-    let rig = pressed(0);
+async fn an_expired_claim_within_the_window_continues_under_pressure_and_an_older_one_does_not() {
+    let rig = under_pressure(0);
     let claim = |key: &str| ClaimRequest {
         key: key.into(),
         token: ClaimToken::new(),
@@ -276,34 +280,38 @@ async fn a_lapsed_claim_within_the_window_goes_on_under_pressure_and_an_older_on
     rig.clock.advance(Duration::from_secs(295));
     store.claim(&claim("t.s.young")).await.unwrap();
     rig.clock.advance(Duration::from_secs(5));
-    deepen(&rig, 100);
+    set_queue_depth(&rig, 100);
     assert!(matches!(rig.event("old").await, Outcome::Overloaded { .. }));
     assert!(matches!(rig.event("young").await, Outcome::Accepted(_)));
 }
 
 #[tokio::test]
-async fn a_provider_that_takes_429_as_final_is_told_503() {
+async fn a_provider_that_takes_429_as_final_gets_503() {
     let manifest = r#"{"v":1,"name":"okta","version":"1","retries_on":["5xx"]}"#;
     let manifest = Manifest::parse(manifest).unwrap();
-    let answer = Outcome::Overloaded {
+    let response = Outcome::Overloaded {
         retry_after: 7,
         limit: OverloadLimit::Pressure,
     }
-    .answer(Some(&manifest));
-    assert_eq!(answer.status, 503);
-    let answer = Outcome::Overloaded {
+    .into_response(Some(&manifest));
+    assert_eq!(response.status, 503);
+    let response = Outcome::Overloaded {
         retry_after: 7,
         limit: OverloadLimit::Pressure,
     }
-    .answer(None);
-    assert_eq!(answer.status, 429);
-    assert!(answer.headers.contains(&("retry-after".into(), "7".into())));
+    .into_response(None);
+    assert_eq!(response.status, 429);
+    assert!(
+        response
+            .headers
+            .contains(&("retry-after".into(), "7".into()))
+    );
 }
 
 #[tokio::test]
-async fn while_the_store_is_out_of_reach_events_are_rejected_unless_the_source_forwards() {
+async fn while_the_store_is_unreachable_events_are_rejected_unless_the_source_forwards() {
     let mut rig = weak();
-    rig.down(true);
+    rig.set_store_down(true);
     assert_eq!(rig.event("e1").await, Outcome::Unavailable);
     assert!(rig.messages().is_empty());
     rig.policy.claim_outage = ClaimOutage::Forward;
@@ -313,7 +321,7 @@ async fn while_the_store_is_out_of_reach_events_are_rejected_unless_the_source_f
     assert!(rig.metric("hookgate_unclaimed_total{tenant=\"t\",source=\"s\"} 1"));
     // This process still recognizes the event. Once the store recovers, every instance does.
     assert!(matches!(rig.event("e2").await, Outcome::Duplicate(_)));
-    rig.down(false);
+    rig.set_store_down(false);
     let claim = rig.settled("t.s.e2").await;
     assert_eq!(claim.generation, 0);
     assert!(matches!(rig.event("e2").await, Outcome::Duplicate(_)));
@@ -323,38 +331,38 @@ async fn while_the_store_is_out_of_reach_events_are_rejected_unless_the_source_f
 }
 
 #[tokio::test]
-async fn while_the_store_is_out_of_reach_one_event_a_second_waits_for_it() {
+async fn while_the_store_is_unreachable_one_event_a_second_waits_for_it() {
     let mut rig = weak();
     rig.policy.claim_outage = ClaimOutage::Forward;
     rig.gateway
         .backend
         .settles_fail
         .store(true, Ordering::SeqCst);
-    rig.down(true);
+    rig.set_store_down(true);
     let claims = |rig: &TestGateway<Weak>| rig.gateway.backend.claims.load(Ordering::SeqCst);
     for second in 0..3 {
         let mut before = claims(&rig);
         for event in 0..5 {
             let outcome = rig.event(&format!("{second}.{event}")).await;
             assert!(matches!(outcome, Outcome::Accepted(_)), "{outcome:?}");
-            let asked = claims(&rig) > before;
-            assert_eq!(asked, event == 0, "{second}.{event}");
+            let store_was_called = claims(&rig) > before;
+            assert_eq!(store_was_called, event == 0, "{second}.{event}");
             before = claims(&rig);
         }
         rig.clock.advance(Duration::from_secs(1));
     }
-    rig.down(false);
-    for place in 15..17 {
-        rig.event(&format!("back.{place}")).await;
-        assert!(!rig.flags(place), "it is claimed");
+    rig.set_store_down(false);
+    for index in 15..17 {
+        rig.event(&format!("back.{index}")).await;
+        assert!(!rig.flags(index), "it is claimed");
     }
 }
 
 #[tokio::test]
 async fn a_source_that_does_without_the_store_does_so_under_pressure_too() {
-    let mut rig = pressed(100);
+    let mut rig = under_pressure(100);
     rig.policy.claim_outage = ClaimOutage::Forward;
-    rig.down(true);
+    rig.set_store_down(true);
     let outcome = rig.event("e1").await;
     assert!(matches!(outcome, Outcome::Accepted(_)), "{outcome:?}");
     assert!(rig.flags(0));
@@ -364,8 +372,8 @@ async fn a_source_that_does_without_the_store_does_so_under_pressure_too() {
 async fn an_event_that_waits_to_be_settled_holds_no_body() {
     let mut rig = weak();
     rig.policy.claim_outage = ClaimOutage::Forward;
-    rig.down(true);
-    let held = Arc::new(());
+    rig.set_store_down(true);
+    let tracker = Arc::new(());
     let delivery = Arc::new(Delivery {
         id: uuid::Uuid::new_v4(),
         received_at: rig.clock.wall_ms(),
@@ -376,15 +384,15 @@ async fn an_event_that_waits_to_be_settled_holds_no_body() {
         body: Bytes::from_static(b"{}"),
     });
     let weak = Arc::downgrade(&delivery);
-    let hold = Arc::clone(&held);
+    let resource = Arc::clone(&tracker);
     let gateway = &rig.gateway;
     let outcome = gateway
-        .deliver(&rig.source(), delivery, Instant::now(), hold)
+        .deliver(&rig.source(), delivery, Instant::now(), resource)
         .await;
     assert!(matches!(outcome, Outcome::Accepted(_)), "{outcome:?}");
     rig.plugin.forget();
     let is_free = async {
-        while weak.upgrade().is_some() || Arc::strong_count(&held) > 1 {
+        while weak.upgrade().is_some() || Arc::strong_count(&tracker) > 1 {
             tokio::task::yield_now().await;
         }
     };
@@ -398,12 +406,12 @@ async fn an_event_that_waits_to_be_settled_holds_no_body() {
             .backend
             .pair
             .store
-            .look("t.s.e1")
+            .get_claim("t.s.e1")
             .await
             .unwrap()
             .is_none()
     );
-    rig.down(false);
+    rig.set_store_down(false);
     rig.settled("t.s.e1").await;
 }
 
@@ -422,7 +430,7 @@ async fn a_throttled_send_is_tried_again_and_given_up_at_the_deadline_with_its_c
             .backend
             .pair
             .store
-            .look("t.s.never")
+            .get_claim("t.s.never")
             .await
             .unwrap()
             .is_none()
@@ -437,7 +445,7 @@ async fn a_throttled_send_is_tried_again_and_given_up_at_the_deadline_with_its_c
 }
 
 #[tokio::test]
-async fn a_late_delivery_of_an_accepted_event_is_one_more_message_where_the_source_says_so() {
+async fn a_late_delivery_of_an_accepted_event_is_one_more_message_if_configured() {
     let mut rig = weak();
     rig.policy.redelivery_after = Some(Duration::from_secs(600));
     let first = rig.event("e1").await;
@@ -455,11 +463,11 @@ async fn a_late_delivery_of_an_accepted_event_is_one_more_message_where_the_sour
     let ids: Vec<_> = rig
         .messages()
         .iter()
-        .map(|held| held.message.deduplication_id.clone())
+        .map(|stored| stored.message.deduplication_id.clone())
         .collect();
     assert_eq!(ids, ["t.s.e1", "t.s.e1~1"]);
-    let id_of = |place: usize| {
-        rig.messages()[place]
+    let id_of = |index: usize| {
+        rig.messages()[index]
             .message
             .attribute("ce-id")
             .map(str::to_owned)
@@ -481,7 +489,7 @@ async fn an_event_is_redelivered_from_one_database_too() {
     let ids: Vec<_> = rig
         .messages()
         .iter()
-        .map(|held| held.message.deduplication_id.clone())
+        .map(|stored| stored.message.deduplication_id.clone())
         .collect();
     assert_eq!(ids, ["t.s.e1", "t.s.e1~1"]);
 }
@@ -497,7 +505,7 @@ async fn one_body_under_new_ids_is_counted() {
 }
 
 #[tokio::test]
-async fn claims_outlive_what_the_queue_keeps_where_the_policy_follows_it() {
+async fn claims_outlive_the_queue_retention_where_the_policy_follows_it() {
     let mut rig = weak();
     rig.policy.claim_ttl_follows_queue = true;
     let days = |days: u64| days * 24 * 60 * 60;
@@ -567,8 +575,8 @@ impl TestGateway<Weak> {
 }
 
 #[tokio::test]
-async fn a_taker_sends_to_the_recorded_queue_only_while_that_may_know_the_copy() {
-    for (later, is_there, sent_to, flagged) in [
+async fn a_new_owner_sends_to_the_recorded_queue_only_while_that_may_know_the_copy() {
+    for (later, exists, sent_to, flagged) in [
         (5, true, &["before"][..], false),
         (5, false, &["before", "memory"], true),
         (300, true, &["memory"], true),
@@ -577,12 +585,12 @@ async fn a_taker_sends_to_the_recorded_queue_only_while_that_may_know_the_copy()
         rig.gateway
             .backend
             .before_is_there
-            .store(is_there, Ordering::SeqCst);
+            .store(exists, Ordering::SeqCst);
         claimed_before(&rig).await;
         rig.clock.advance(Duration::from_secs(later));
         assert!(matches!(rig.event("e1").await, Outcome::Accepted(_)));
-        assert_eq!(rig.sent_to(), sent_to, "{later} s later, there: {is_there}");
-        assert_eq!(rig.flags(0), flagged, "{later} s later, there: {is_there}");
+        assert_eq!(rig.sent_to(), sent_to, "{later} s later, there: {exists}");
+        assert_eq!(rig.flags(0), flagged, "{later} s later, there: {exists}");
         let claim = rig.settled("t.s.e1").await;
         assert_eq!(
             claim.queue,
@@ -614,15 +622,15 @@ async fn a_redelivery_goes_to_the_queue_that_is_configured_now() {
 }
 
 #[tokio::test]
-async fn under_pressure_what_would_be_sent_again_is_refused_like_a_new_event() {
-    let mut rig = pressed(0);
+async fn under_pressure_a_resend_is_rejected_like_a_new_event() {
+    let mut rig = under_pressure(0);
     rig.policy.redelivery_after = Some(Duration::from_secs(600));
     assert!(matches!(rig.event("e1").await, Outcome::Accepted(_)));
     rig.settled("t.s.e1").await;
-    deepen(&rig, 100);
+    set_queue_depth(&rig, 100);
     assert!(matches!(rig.event("e1").await, Outcome::Duplicate(_)));
     rig.clock.advance(Duration::from_secs(601));
-    deepen(&rig, 100);
+    set_queue_depth(&rig, 100);
     let late = rig.event("e1").await;
     assert!(
         matches!(late, Outcome::Overloaded { .. }),
@@ -632,7 +640,7 @@ async fn under_pressure_what_would_be_sent_again_is_refused_like_a_new_event() {
 }
 
 #[tokio::test]
-async fn one_database_asks_too_whether_too_much_waits() {
+async fn the_atomic_backend_also_applies_backpressure() {
     let mut rig = embedded();
     assert!(matches!(rig.deliver("{}").await, Outcome::Accepted(_)));
     let limits = PressureLimits {
@@ -648,7 +656,7 @@ async fn one_database_asks_too_whether_too_much_waits() {
         ..QueueDepth::default()
     })));
     assert!(matches!(rig.deliver("{}").await, Outcome::Duplicate(_)));
-    rig.says(Ok(Verdict::Accept(event("new"))));
+    rig.set_result(Ok(Verdict::Accept(event("new"))));
     assert!(matches!(
         rig.deliver("{}").await,
         Outcome::Overloaded { .. }
@@ -657,8 +665,7 @@ async fn one_database_asks_too_whether_too_much_waits() {
 }
 
 #[tokio::test]
-async fn a_redelivery_whose_forgetting_nobody_knows_of_is_sent_once_also_where_the_source_forwards()
-{
+async fn a_redelivery_after_an_ambiguous_forget_is_sent_once_even_if_the_source_forwards() {
     let mut rig = weak();
     rig.policy.claim_outage = ClaimOutage::Forward;
     rig.policy.redelivery_after = Some(Duration::from_secs(600));
@@ -673,20 +680,20 @@ async fn a_redelivery_whose_forgetting_nobody_knows_of_is_sent_once_also_where_t
     let ids: Vec<_> = rig
         .messages()
         .iter()
-        .map(|held| held.message.deduplication_id.clone())
+        .map(|stored| stored.message.deduplication_id.clone())
         .collect();
     assert_eq!(ids, ["t.s.e1", "t.s.e1~1"]);
     assert_eq!(rig.settled("t.s.e1").await.generation, 1);
 }
 
 #[tokio::test]
-async fn while_the_store_is_out_of_reach_no_event_is_taken_for_another() {
+async fn while_the_store_is_unreachable_no_event_is_mistaken_for_another() {
     let mut rig = weak();
     rig.policy.claim_outage = ClaimOutage::Forward;
-    rig.down(true);
-    let told = [("e1", "a"), ("e1", "b"), ("e1", "a"), ("e2", "a")];
-    for (id, body) in told {
-        rig.says(Ok(Verdict::Accept(event(id))));
+    rig.set_store_down(true);
+    let deliveries = [("e1", "a"), ("e1", "b"), ("e1", "a"), ("e2", "a")];
+    for (id, body) in deliveries {
+        rig.set_result(Ok(Verdict::Accept(event(id))));
         let outcome = rig.deliver(body).await;
         assert!(
             matches!(outcome, Outcome::Accepted(_) | Outcome::Duplicate(_)),
@@ -698,12 +705,12 @@ async fn while_the_store_is_out_of_reach_no_event_is_taken_for_another() {
         3,
         "two contents of one id, and another id"
     );
-    rig.down(false);
+    rig.set_store_down(false);
     // After the store recovers, it knows each event either by its id or by its id and content.
     rig.settled("t.s.e1").await;
     rig.settled("t.s.e2").await;
-    for (id, body) in told {
-        rig.says(Ok(Verdict::Accept(event(id))));
+    for (id, body) in deliveries {
+        rig.set_result(Ok(Verdict::Accept(event(id))));
         let outcome = rig.deliver(body).await;
         assert!(
             matches!(outcome, Outcome::Duplicate(_)),
@@ -714,7 +721,7 @@ async fn while_the_store_is_out_of_reach_no_event_is_taken_for_another() {
 }
 
 #[tokio::test]
-async fn a_settlement_that_fails_waits_counts_for_no_work_and_answers_copies() {
+async fn a_failed_settlement_stays_pending_adds_no_load_and_serves_duplicates() {
     let rig = weak();
     rig.gateway
         .backend
@@ -740,7 +747,7 @@ async fn a_settlement_that_fails_waits_counts_for_no_work_and_answers_copies() {
 }
 
 #[tokio::test]
-async fn what_too_few_replicas_hold_is_settled_and_counted() {
+async fn an_under_replicated_claim_is_settled_and_counted() {
     let rig = weak();
     rig.gateway
         .backend
@@ -755,28 +762,28 @@ async fn what_too_few_replicas_hold_is_settled_and_counted() {
 }
 
 #[tokio::test]
-async fn thin_pings_need_no_claim_store_and_are_refused_under_pressure() {
+async fn thin_pings_need_no_claim_store_and_are_rejected_under_pressure() {
     let mut rig = weak();
     rig.policy.repeat = RepeatPolicy::Deliver;
-    rig.down(true);
+    rig.set_store_down(true);
     for _ in 0..2 {
         assert!(matches!(rig.deliver("ping").await, Outcome::Accepted(_)));
     }
     assert_eq!(rig.messages().len(), 2);
-    let mut rig = pressed(100);
+    let mut rig = under_pressure(100);
     rig.policy.repeat = RepeatPolicy::Deliver;
     let outcome = rig.deliver("ping").await;
     assert!(matches!(outcome, Outcome::Overloaded { .. }), "{outcome:?}");
 }
 
 #[tokio::test]
-async fn a_stale_signature_is_not_refused_for_good_while_this_clock_is_known_to_be_wrong() {
+async fn a_stale_signature_is_not_rejected_permanently_while_this_clock_is_known_to_be_wrong() {
     let rig = weak();
     let old = Event {
         signed_at: Some(NOON - 400_000),
         ..event("e1")
     };
-    rig.says(Ok(Verdict::Accept(old)));
+    rig.set_result(Ok(Verdict::Accept(old)));
     assert_eq!(
         rig.deliver("{}").await,
         Outcome::Rejected(RejectKind::Stale)
@@ -789,10 +796,10 @@ async fn a_stale_signature_is_not_refused_for_good_while_this_clock_is_known_to_
 }
 
 #[tokio::test(start_paused = true)]
-async fn one_refused_message_leaves_takeovers_to_all_others() {
+async fn one_rejected_message_does_not_block_takeovers_of_other_events() {
     let mut rig = scripted(&[Send::Refused]);
     rig.policy.in_flight = InFlightPolicy::TakeOver;
-    rig.says(Ok(Verdict::Accept(event("refused"))));
+    rig.set_result(Ok(Verdict::Accept(event("refused"))));
     assert_eq!(rig.deliver("{}").await, Outcome::Unavailable);
     let elsewhere = ClaimRequest {
         key: "t.s.e1".into(),
@@ -812,15 +819,15 @@ async fn one_refused_message_leaves_takeovers_to_all_others() {
         .claim(&elsewhere)
         .await
         .unwrap();
-    rig.says(Ok(Verdict::Accept(event("e1"))));
+    rig.set_result(Ok(Verdict::Accept(event("e1"))));
     let outcome = rig.deliver("{}").await;
     assert!(matches!(outcome, Outcome::Accepted(_)), "{outcome:?}");
 }
 
 #[test]
-fn a_body_that_came_too_slowly_is_told_503_where_408_is_final() {
+fn a_body_that_came_too_slowly_gets_503_where_408_is_final() {
     let manifest = r#"{"v":1,"name":"okta","version":"1","retries_on":["5xx"]}"#;
     let manifest = Manifest::parse(manifest).unwrap();
-    assert_eq!(Outcome::TooSlow.answer(Some(&manifest)).status, 503);
-    assert_eq!(Outcome::TooSlow.answer(None).status, 408);
+    assert_eq!(Outcome::TooSlow.into_response(Some(&manifest)).status, 503);
+    assert_eq!(Outcome::TooSlow.into_response(None).status, 408);
 }

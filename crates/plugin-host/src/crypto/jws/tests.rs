@@ -25,20 +25,20 @@ const TRUELAYER_SIGNED: &str = "POST /tl-webhook\nX-Tl-Webhook-Timestamp: 2021-1
     {\"event_type\":\"example\",\"event_id\":\"18b2842b-a57b-4887-a0a6-d3c7c36f1020\"}";
 
 #[test]
-fn a_detached_signature_on_p521_that_its_provider_published_fits_what_was_signed_alone() {
+fn a_published_detached_p521_signature_matches_only_its_message() {
     let set = KeySet::read(TRUELAYER_KEYS.as_bytes()).unwrap();
     let jws = Jws::read(TRUELAYER.as_bytes()).unwrap();
     let key = set.find(jws.key_id().unwrap()).unwrap();
     assert_eq!(key.algorithm(), PublicAlgorithm::EcdsaP521);
-    let keys = [PublicKey::of_der(&key.bytes).unwrap()];
-    let fits = |algorithm, payload: &str| {
+    let keys = [PublicKey::from_der(&key.bytes).unwrap()];
+    let matches = |algorithm, payload: &str| {
         let found = jws.verify(&[algorithm], &keys, Some(payload.as_bytes()));
         found.is_some()
     };
-    assert!(fits(JwsAlgorithm::Es512, TRUELAYER_SIGNED));
+    assert!(matches(JwsAlgorithm::Es512, TRUELAYER_SIGNED));
     let other = TRUELAYER_SIGNED.replace("11:42:55", "11:42:56");
-    assert!(!fits(JwsAlgorithm::Es512, &other));
-    assert!(!fits(JwsAlgorithm::Es256, TRUELAYER_SIGNED));
+    assert!(!matches(JwsAlgorithm::Es512, &other));
+    assert!(!matches(JwsAlgorithm::Es256, TRUELAYER_SIGNED));
     assert!(
         jws.verify(&[JwsAlgorithm::Es512], &keys, None).is_none(),
         "it carries nothing"
@@ -48,9 +48,9 @@ fn a_detached_signature_on_p521_that_its_provider_published_fits_what_was_signed
 /// The defect, if any, in a token's certificate chain.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Chain {
-    Good,
+    Valid,
     LacksPurpose,
-    IsOver,
+    Expired,
     IssuerIsNoAuthority,
     RootSignsItselfAlone,
 }
@@ -97,14 +97,14 @@ impl Chain {
         };
         let issuer = Issuer::new(between, between_key);
         let mut leaf = params(if self == Self::LacksPurpose { 9 } else { 1 });
-        if self == Self::IsOver {
+        if self == Self::Expired {
             leaf.not_after = rcgen::date_time_ymd(2020, 1, 1);
         }
         let key = key();
         let leaf = leaf.signed_by(&key, &issuer).unwrap();
         let all = [leaf.der(), signed.der(), root.der()];
         Made {
-            root: data_encoding::HEXLOWER.encode(&Hash::Sha256.of(root.der())),
+            root: data_encoding::HEXLOWER.encode(&Hash::Sha256.digest_bytes(root.der())),
             certificates: all.map(|der| BASE64.encode(der)).to_vec(),
             key,
         }
@@ -130,7 +130,7 @@ impl Made {
         }
     }
 
-    fn refused(&self, pins: &ChainRequirements) -> String {
+    fn rejection_reason(&self, pins: &ChainRequirements) -> String {
         let token = self.token("{}");
         let jws = Jws::read(token.as_bytes()).unwrap();
         jws.certified_key(pins, NOW).unwrap_err().to_string()
@@ -139,13 +139,13 @@ impl Made {
 
 #[test]
 fn the_first_certificates_key_verifies_where_its_chain_ends_in_a_pinned_root() {
-    let made = Chain::Good.make();
-    let token = made.token(r#"{"id":"e1"}"#);
+    let chain = Chain::Valid.make();
+    let token = chain.token(r#"{"id":"e1"}"#);
     let jws = Jws::read(token.as_bytes()).unwrap();
-    let keys = [jws.certified_key(&made.pins(), NOW).unwrap()];
+    let keys = [jws.certified_key(&chain.pins(), NOW).unwrap()];
     let found = jws.verify(&[JwsAlgorithm::Es256], &keys, None);
     assert_eq!(found, Some((0, br#"{"id":"e1"}"#.to_vec())));
-    let other = Chain::Good.make();
+    let other = Chain::Valid.make();
     let forged = other.token(r#"{"id":"e1"}"#);
     let forged = Jws::read(forged.as_bytes()).unwrap();
     assert!(
@@ -155,50 +155,54 @@ fn the_first_certificates_key_verifies_where_its_chain_ends_in_a_pinned_root() {
 }
 
 #[test]
-fn chains_of_other_roots_for_other_purposes_and_broken_ones_are_refused_with_the_reason() {
-    let made = Chain::Good.make();
-    let other = Chain::Good.make();
+fn untrusted_wrong_purpose_and_broken_chains_are_rejected_with_a_reason() {
+    let chain = Chain::Valid.make();
+    let other = Chain::Valid.make();
     let expected = format!(
         "the chain does not end in a pinned root: the last certificate's SHA-256 is {}",
-        made.root
+        chain.root
     );
-    assert_eq!(made.refused(&other.pins()), expected);
+    assert_eq!(chain.rejection_reason(&other.pins()), expected);
     let nobody = ChainRequirements::default();
-    assert_eq!(made.refused(&nobody), expected);
+    assert_eq!(chain.rejection_reason(&nobody), expected);
 
     let lacks = Chain::LacksPurpose.make();
     assert_eq!(
-        lacks.refused(&lacks.pins()),
+        lacks.rejection_reason(&lacks.pins()),
         "certificate 1 of the chain lacks the extension 1.3.6.1.4.1.55555.1"
     );
     for broken in [
-        Chain::IsOver,
+        Chain::Expired,
         Chain::IssuerIsNoAuthority,
         Chain::RootSignsItselfAlone,
     ] {
         let broken = broken.make();
-        let said = broken.refused(&broken.pins());
+        let message = broken.rejection_reason(&broken.pins());
         assert!(
-            said.starts_with("the certificate chain is not trusted: "),
-            "{said}"
+            message.starts_with("the certificate chain is not trusted: "),
+            "{message}"
         );
     }
     // An empty list, a pinned root alone, and an entry that is not a certificate are all invalid chains.
-    for certificates in [vec![], vec![made.certificates[2].clone()], vec!["?".into()]] {
+    for certificates in [
+        vec![],
+        vec![chain.certificates[2].clone()],
+        vec!["?".into()],
+    ] {
         let cut = Made {
             certificates,
-            root: made.root.clone(),
+            root: chain.root.clone(),
             key: key(),
         };
         assert_eq!(
-            cut.refused(&cut.pins()),
+            cut.rejection_reason(&cut.pins()),
             "the data is not an X.509 certificate"
         );
     }
 }
 
 #[test]
-fn what_is_no_signature_in_compact_form_is_none() {
+fn a_malformed_compact_signature_is_not_parsed() {
     let header = |header: &str| BASE64URL_NOPAD.encode(header.as_bytes());
     let good = header(r#"{"alg":"ES256"}"#);
     assert!(Jws::read(format!("{good}.e30.AA").as_bytes()).is_some());

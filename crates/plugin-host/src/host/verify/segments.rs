@@ -9,7 +9,7 @@ use super::keys;
 use crate::crypto::{Hash, Key, MessagePart};
 use crate::delivery::Delivery;
 use crate::encoding::Encoding;
-use crate::host::{CallContext, ITEM, charge, external_url, refused, wit};
+use crate::host::{CallContext, ITEM, charge, external_url, rejection_fault, wit};
 use crate::{PluginFault, SourceSetup};
 
 /// The data that message segments are resolved from. It is held through shared handles, so that the store can be
@@ -23,7 +23,7 @@ pub(crate) struct SegmentInputs {
 
 impl SegmentInputs {
     /// Collects the inputs for `message`. The external URL is built only if the message uses it.
-    pub(in crate::host) fn of(context: &CallContext<'_>, message: &[wit::Segment]) -> Self {
+    pub(in crate::host) fn new(context: &CallContext<'_>, message: &[wit::Segment]) -> Self {
         let call = context.data();
         let is_url = |segment: &wit::Segment| matches!(segment, wit::Segment::ExternalUrl);
         let url = message.iter().any(is_url).then(|| external_url(call));
@@ -63,7 +63,7 @@ impl SegmentInputs {
             wit::Segment::Body => bytes(&self.body),
             wit::Segment::BodyDigest(digest) => {
                 let encoding = Encoding::from(digest.encoding);
-                let digest = Hash::from(digest.algorithm).of_pieces([&*self.body]);
+                let digest = Hash::from(digest.algorithm).digest_pieces([&*self.body]);
                 Ok(ResolvedSegment::Bytes(encoding.encode(&digest).into()))
             }
             wit::Segment::Method => bytes(self.delivery.method.as_str().as_bytes()),
@@ -74,7 +74,7 @@ impl SegmentInputs {
                 bytes(
                     self.url
                         .as_deref()
-                        .ok_or_else(|| refused(none.into()))?
+                        .ok_or_else(|| rejection_fault(none.into()))?
                         .as_bytes(),
                 )
             }
@@ -84,7 +84,7 @@ impl SegmentInputs {
             wit::Segment::Secret(name) => keys(&self.setup, name)?
                 .first()
                 .map(ResolvedSegment::Key)
-                .ok_or_else(|| refused(format!("the secret {name:?} has no value"))),
+                .ok_or_else(|| rejection_fault(format!("the secret {name:?} has no value"))),
         }
     }
 }

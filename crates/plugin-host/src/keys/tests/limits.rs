@@ -7,13 +7,13 @@ struct Refusing(String);
 
 impl DocumentFetcher for Refusing {
     fn get<'a>(&'a self, url: &'a str) -> FetchFuture<'a> {
-        let refused = FetchError::Refused("the host responded with 404 Not Found".into());
+        let rejection = FetchError::Rejected("the host responded with 404 Not Found".into());
         let body = Bytes::from(self.0.clone());
         let max_age = None;
         let good = url.ends_with("/good.pem");
         Box::pin(async move {
             good.then_some(FetchedDocument { body, max_age })
-                .ok_or(refused)
+                .ok_or(rejection)
         })
     }
 }
@@ -27,7 +27,7 @@ pub(super) fn keys_by(fetch: impl DocumentFetcher + 'static) -> (Arc<KeyCache>, 
     (keys, clock)
 }
 
-fn of(source: &str, keys: &Arc<KeyCache>) -> Arc<RemoteKeys> {
+fn remote_keys(source: &str, keys: &Arc<KeyCache>) -> Arc<RemoteKeys> {
     let spec = CertificateSpec {
         names: vec!["sign.*.sender.example".into()],
         chain: false,
@@ -37,16 +37,16 @@ fn of(source: &str, keys: &Arc<KeyCache>) -> Arc<RemoteKeys> {
 }
 
 #[tokio::test]
-async fn a_flood_of_urls_that_are_none_drives_out_no_key_that_is_in_use() {
+async fn a_flood_of_bogus_urls_does_not_evict_keys_in_use() {
     let pem = certificate(&authority("any"), "sign.eu.sender.example", (2020, 2040));
     let (keys, clock) = keys_by(Refusing(pem));
-    let remote = of("t", &keys);
+    let remote = remote_keys("t", &keys);
     assert_eq!(certificate_at(&remote, "/good.pem").await, Ok(()));
     // Let the certificate expire from the cache before the flood starts.
-    clock.advance(KEEP);
+    clock.advance(DEFAULT_TTL);
     let lane = keys.lane("t");
     for n in 0..2 * MAX_KEPT {
-        refused(certificate_at(&remote, &format!("/{n}.pem")).await);
+        rejection_reason(certificate_at(&remote, &format!("/{n}.pem")).await);
         assert!(lane.slots.len() <= MAX_KEPT);
     }
     assert!(
@@ -60,12 +60,12 @@ async fn a_flood_of_urls_that_are_none_drives_out_no_key_that_is_in_use() {
 /// A fetcher that counts requests and hangs on every URL except `/good.pem`.
 struct Hanging {
     pem: String,
-    asked: Arc<AtomicUsize>,
+    request_count: Arc<AtomicUsize>,
 }
 
 impl DocumentFetcher for Hanging {
     fn get<'a>(&'a self, url: &'a str) -> FetchFuture<'a> {
-        self.asked.fetch_add(1, Ordering::SeqCst);
+        self.request_count.fetch_add(1, Ordering::SeqCst);
         let body = Bytes::from(self.pem.clone());
         let max_age = None;
         if url.ends_with("/good.pem") {
@@ -76,30 +76,29 @@ impl DocumentFetcher for Hanging {
 }
 
 #[tokio::test]
-async fn a_thousand_bogus_urls_of_one_source_delay_no_key_of_another_and_are_mostly_not_asked_for()
-{
+async fn bogus_urls_are_mostly_not_fetched_and_do_not_delay_other_sources() {
     let pem = certificate(&authority("any"), "sign.eu.sender.example", (2020, 2040));
-    let asked = Arc::new(AtomicUsize::new(0));
+    let request_count = Arc::new(AtomicUsize::new(0));
     let hanging = Hanging {
         pem,
-        asked: Arc::clone(&asked),
+        request_count: Arc::clone(&request_count),
     };
     let (keys, _) = keys_by(hanging);
-    let flooded = of("/a/flooded", &keys);
+    let flooded = remote_keys("/a/flooded", &keys);
     let mut flood = tokio::task::JoinSet::new();
     for n in 0..1100 {
         let flooded = Arc::clone(&flooded);
         flood.spawn(async move { certificate_at(&flooded, &format!("/{n}.pem")).await });
     }
     // All fetches are dropped, except those that are in flight or queued.
-    for _ in 0..1100 - AT_ONCE - WAITING {
+    for _ in 0..1100 - MAX_CONCURRENT_FETCHES - MAX_WAITING {
         let found = flood.join_next().await.unwrap().unwrap();
         assert!(matches!(found, Err(KeyLookupError::Needed(_))), "{found:?}");
     }
-    assert_eq!(asked.load(Ordering::SeqCst), AT_ONCE);
-    assert!(keys.lane("/a/flooded").slots.len() <= AT_ONCE + WAITING);
+    assert_eq!(request_count.load(Ordering::SeqCst), MAX_CONCURRENT_FETCHES);
+    assert!(keys.lane("/a/flooded").slots.len() <= MAX_CONCURRENT_FETCHES + MAX_WAITING);
     assert!(flooded.confirm(&url("/confirm")).await.is_err());
-    let other = of("/b/other", &keys);
+    let other = remote_keys("/b/other", &keys);
     let found = tokio::time::timeout(Duration::from_secs(30), certificate_at(&other, "/good.pem"));
     assert_eq!(found.await.expect("it waits for the flood"), Ok(()));
 }
@@ -110,22 +109,22 @@ struct Failing(Arc<AtomicUsize>);
 impl DocumentFetcher for Failing {
     fn get<'a>(&'a self, _: &'a str) -> FetchFuture<'a> {
         self.0.fetch_add(1, Ordering::SeqCst);
-        let away = FetchError::Unavailable("it is away".into());
-        Box::pin(std::future::ready(Err(away)))
+        let unreachable = FetchError::Unavailable("it is away".into());
+        Box::pin(std::future::ready(Err(unreachable)))
     }
 }
 
 #[tokio::test]
-async fn a_failure_that_one_source_had_is_not_anothers() {
-    let asked = Arc::new(AtomicUsize::new(0));
-    let (keys, _) = keys_by(Failing(Arc::clone(&asked)));
+async fn failures_are_cached_per_source() {
+    let request_count = Arc::new(AtomicUsize::new(0));
+    let (keys, _) = keys_by(Failing(Arc::clone(&request_count)));
     for source in ["/a/one", "/b/two"] {
         for _ in 0..3 {
-            let reason = unavailable(certificate_at(&of(source, &keys), "/a.pem").await);
+            let reason = unavailable(certificate_at(&remote_keys(source, &keys), "/a.pem").await);
             assert_eq!(reason, "it is away");
         }
     }
-    assert_eq!(asked.load(Ordering::SeqCst), 2, "once for each");
+    assert_eq!(request_count.load(Ordering::SeqCst), 2, "once for each");
 }
 
 /// A fetcher that returns a 200 KiB key set for every URL.
@@ -141,18 +140,18 @@ impl DocumentFetcher for Large {
 }
 
 #[tokio::test]
-async fn what_is_kept_for_a_source_is_bounded_in_bytes() {
+async fn the_cache_of_a_source_has_a_byte_limit() {
     let (keys, _) = keys_by(Large);
-    let remote = of("t", &keys);
+    let remote = remote_keys("t", &keys);
     let mut full = 0;
     for n in 0..10 {
         let at = url(&format!("/{n}"));
-        let Err(KeyLookupError::Needed(wanted)) = remote.of_set(&at, "a") else {
+        let Err(KeyLookupError::Needed(wanted)) = remote.key_from_set(&at, "a") else {
             panic!("found before it was fetched");
         };
         remote.fetch(wanted).await;
-        match remote.of_set(&at, "a") {
-            Err(KeyLookupError::Refused(_)) => {}
+        match remote.key_from_set(&at, "a") {
+            Err(KeyLookupError::Rejected(_)) => {}
             Err(KeyLookupError::Unavailable(_)) => full += 1,
             _ => panic!("the set has no keys"),
         }
@@ -162,5 +161,5 @@ async fn what_is_kept_for_a_source_is_bounded_in_bytes() {
         url: String::new(),
         kind: DocumentKind::KeySet,
     };
-    assert!(keys.lane("t").bytes_but(&nobody) <= MAX_KEPT_BYTES);
+    assert!(keys.lane("t").bytes_excluding(&nobody) <= MAX_CACHED_BYTES);
 }

@@ -113,7 +113,7 @@ impl Probe {
         (handled, Self { delivery, setup })
     }
 
-    fn ask(&mut self, arguments: &[u8], call: &str) -> Memory {
+    fn call_host(&mut self, arguments: &[u8], call: &str) -> Memory {
         let (handled, probe) = std::mem::replace(self, Self::new()).run(arguments, call);
         *self = probe;
         match handled.unwrap().verdict {
@@ -123,17 +123,17 @@ impl Probe {
     }
 
     /// Calls a function that takes one string.
-    fn ask_name(&mut self, function: &str, name: &str) -> Memory {
+    fn call_with_name(&mut self, function: &str, name: &str) -> Memory {
         let length = name.len();
         let call = format!(
             "(call ${function} (i32.const 0x1000) (i32.const {length}) (i32.const 0x7c00))"
         );
-        self.ask(name.as_bytes(), &call)
+        self.call_host(name.as_bytes(), &call)
     }
 
     /// Calls a function that has no arguments.
-    fn ask_plain(&mut self, function: &str) -> Memory {
-        self.ask(b"", &format!("(call ${function} (i32.const 0x7c00))"))
+    fn call_without_arguments(&mut self, function: &str) -> Memory {
+        self.call_host(b"", &format!("(call ${function} (i32.const 0x7c00))"))
     }
 
     fn header(&mut self, name: &'static str, value: &[u8]) {
@@ -149,10 +149,14 @@ fn a_header_is_found_whatever_its_case_and_is_none_where_it_is_not_text() {
     probe.header("x-id", b"second");
     probe.header("x-raw", b"\xff");
     for name in ["x-id", "X-Id", "X-ID"] {
-        assert_eq!(probe.ask_name("header", name).option(), Some("é1"));
+        assert_eq!(probe.call_with_name("header", name).option(), Some("é1"));
     }
     for name in ["x-raw", "x-other", "", "no name", "\u{e9}"] {
-        assert_eq!(probe.ask_name("header", name).option(), None, "{name}");
+        assert_eq!(
+            probe.call_with_name("header", name).option(),
+            None,
+            "{name}"
+        );
     }
 }
 
@@ -163,10 +167,13 @@ fn all_values_of_a_header_come_as_bytes_in_their_order() {
     probe.header("x-other", b"between");
     probe.header("x-sig", b"\xff\xfe");
     probe.header("x-sig", b"");
-    let memory = probe.ask_name("headers", "X-Sig");
+    let memory = probe.call_with_name("headers", "X-Sig");
     let values: Vec<_> = memory.items(8).map(|at| memory.bytes(at)).collect();
     assert_eq!(values, [b"one".as_slice(), b"\xff\xfe", b""]);
-    assert_eq!(probe.ask_name("headers", "x-none").items(8).count(), 0);
+    assert_eq!(
+        probe.call_with_name("headers", "x-none").items(8).count(),
+        0
+    );
 }
 
 #[test]
@@ -175,9 +182,12 @@ fn method_target_and_time_are_those_of_the_request() {
     probe.delivery.method = http::Method::PUT;
     probe.delivery.target = "/in/a/b/%41//x?q=%20+".into();
     probe.delivery.received_at = u64::MAX - 1;
-    assert_eq!(probe.ask_plain("method").text(0), "PUT");
-    assert_eq!(probe.ask_plain("target").text(0), "/in/a/b/%41//x?q=%20+");
-    let now = probe.ask(b"", "(i64.store (i32.const 0x7c00) (call $now))");
+    assert_eq!(probe.call_without_arguments("method").text(0), "PUT");
+    assert_eq!(
+        probe.call_without_arguments("target").text(0),
+        "/in/a/b/%41//x?q=%20+"
+    );
+    let now = probe.call_host(b"", "(i64.store (i32.const 0x7c00) (call $now))");
     assert_eq!(now.long(), u64::MAX - 1);
 }
 
@@ -186,10 +196,13 @@ fn the_external_url_is_the_public_one_with_the_rest_and_the_raw_query() {
     let mut probe = Probe::new();
     probe.delivery.target = "/in/a/b/extra?q=%20+".into();
     probe.delivery.rest = "/extra".into();
-    assert_eq!(probe.ask_plain("external-url").option(), None);
+    assert_eq!(probe.call_without_arguments("external-url").option(), None);
     probe.setup.public_url = Some("https://Hooks.example:443/x".into());
     let url = "https://Hooks.example:443/x/extra?q=%20+";
-    assert_eq!(probe.ask_plain("external-url").option(), Some(url));
+    assert_eq!(
+        probe.call_without_arguments("external-url").option(),
+        Some(url)
+    );
 }
 
 const PAIRS: &str = "b=%41+%62&&a=1&flag&=empty+name&b=second&x=%ff%zz%4&eq=a=b&%C3%A9=%2B";
@@ -210,10 +223,10 @@ fn decoded() -> Vec<(&'static [u8], &'static [u8])> {
 #[test]
 fn query_and_form_are_decoded_to_bytes_in_their_order() {
     let mut probe = Probe::body(PAIRS.as_bytes());
-    assert_eq!(probe.ask_plain("form").pairs(), decoded());
-    assert!(probe.ask_plain("query").pairs().is_empty());
+    assert_eq!(probe.call_without_arguments("form").pairs(), decoded());
+    assert!(probe.call_without_arguments("query").pairs().is_empty());
     probe.delivery.target = format!("/in/a/b?{PAIRS}");
-    assert_eq!(probe.ask_plain("query").pairs(), decoded());
+    assert_eq!(probe.call_without_arguments("query").pairs(), decoded());
 }
 
 #[test]
@@ -229,14 +242,25 @@ fn sorted_pairs_are_in_the_order_of_their_names_before_their_values() {
     ];
     let expected = expected.map(|(name, value)| (name.as_bytes(), value.as_bytes()));
     let mut probe = Probe::body(pairs.as_bytes());
-    assert_eq!(probe.ask_plain("sorted-form").pairs(), expected);
-    assert!(probe.ask_plain("sorted-query").pairs().is_empty());
+    assert_eq!(
+        probe.call_without_arguments("sorted-form").pairs(),
+        expected
+    );
+    assert!(
+        probe
+            .call_without_arguments("sorted-query")
+            .pairs()
+            .is_empty()
+    );
     probe.delivery.target = format!("/in/a/b?{pairs}");
-    assert_eq!(probe.ask_plain("sorted-query").pairs(), expected);
+    assert_eq!(
+        probe.call_without_arguments("sorted-query").pairs(),
+        expected
+    );
 }
 
 #[test]
-fn ranges_of_the_body_end_where_it_ends() {
+fn body_ranges_are_bounded_by_the_body_length() {
     let mut probe = Probe::body(b"01234567");
     let ranges: [(u64, u64, &[u8]); 9] = [
         (0, 8, b"01234567"),
@@ -252,9 +276,13 @@ fn ranges_of_the_body_end_where_it_ends() {
     for (from, length, expected) in ranges {
         let call =
             format!("(call $body (i64.const {from}) (i64.const {length}) (i32.const 0x7c00))");
-        assert_eq!(probe.ask(b"", &call).bytes(0), expected, "{from} {length}");
+        assert_eq!(
+            probe.call_host(b"", &call).bytes(0),
+            expected,
+            "{from} {length}"
+        );
     }
-    let length = probe.ask(b"", "(i64.store (i32.const 0x7c00) (call $body-length))");
+    let length = probe.call_host(b"", "(i64.store (i32.const 0x7c00) (call $body-length))");
     assert_eq!(length.long(), 8);
 }
 
@@ -277,7 +305,7 @@ fn json_is_looked_up_in_the_body_and_in_other_documents_alike() {
     let mut probe = Probe::body(DOCUMENT.as_bytes());
     for (pointer, expected) in LOOKUPS {
         assert_eq!(
-            probe.ask_name("json", pointer).json(),
+            probe.call_with_name("json", pointer).json(),
             expected,
             "{pointer}"
         );
@@ -289,17 +317,19 @@ fn json_is_looked_up_in_the_body_and_in_other_documents_alike() {
             "(call $json-in (i32.const 0x1000) (i32.const {document}) (i32.const {at}) (i32.const {length}) (i32.const 0x7c00))"
         );
         assert_eq!(
-            Probe::new().ask(all.as_bytes(), &call).json(),
+            Probe::new().call_host(all.as_bytes(), &call).json(),
             expected,
             "{pointer}"
         );
     }
     assert_eq!(
-        Probe::body(b"{\"s\":1} x").ask_name("json", "/s").json(),
+        Probe::body(b"{\"s\":1} x")
+            .call_with_name("json", "/s")
+            .json(),
         "error malformed"
     );
     assert_eq!(
-        Probe::body(b"").ask_name("json", "").json(),
+        Probe::body(b"").call_with_name("json", "").json(),
         "error malformed"
     );
 }
@@ -325,18 +355,21 @@ fn many_pointers_are_looked_up_at_once_in_the_body_and_in_other_documents() {
         format!("(call $json-all {list})"),
         format!("(call $json-all-in (i32.const {document}) (i32.const {length}) {list})"),
     ] {
-        let memory = Probe::body(DOCUMENT.as_bytes()).ask(&arguments, &call);
+        let memory = Probe::body(DOCUMENT.as_bytes()).call_host(&arguments, &call);
         let found: Vec<_> = memory.items(20).map(|at| memory.json_at(at)).collect();
         assert_eq!(found, LOOKUPS.map(|(_, expected)| expected));
     }
 }
 
 #[test]
-fn options_are_the_sources_own() {
+fn options_come_from_the_source() {
     let mut probe = Probe::new();
     probe.setup.options.insert("header".into(), "X-Sig".into());
-    assert_eq!(probe.ask_name("option", "header").option(), Some("X-Sig"));
-    assert_eq!(probe.ask_name("option", "Header").option(), None);
+    assert_eq!(
+        probe.call_with_name("option", "header").option(),
+        Some("X-Sig")
+    );
+    assert_eq!(probe.call_with_name("option", "Header").option(), None);
 }
 
 /// A log writer that captures its output for assertions.
@@ -355,10 +388,10 @@ impl io::Write for Log {
 }
 
 fn logged(arguments: &[u8], call: &str) -> Vec<String> {
-    logged_of(uuid::Uuid::from_u128(1), arguments, call)
+    logged_lines(uuid::Uuid::from_u128(1), arguments, call)
 }
 
-fn logged_of(id: uuid::Uuid, arguments: &[u8], call: &str) -> Vec<String> {
+fn logged_lines(id: uuid::Uuid, arguments: &[u8], call: &str) -> Vec<String> {
     let log = Log::default();
     let writer = log.clone();
     let subscriber = tracing_subscriber::fmt()
@@ -368,7 +401,7 @@ fn logged_of(id: uuid::Uuid, arguments: &[u8], call: &str) -> Vec<String> {
     let mut probe = Probe::new();
     probe.delivery.id = id;
     probe.setup.label = "/acme/shop".into();
-    tracing::subscriber::with_default(subscriber.finish(), || probe.ask(arguments, call));
+    tracing::subscriber::with_default(subscriber.finish(), || probe.call_host(arguments, call));
     let text = String::from_utf8(log.0.lock().unwrap().clone()).unwrap();
     let lines = text.lines().filter(|line| line.contains("/acme/shop"));
     lines.map(ToOwned::to_owned).collect()
@@ -411,7 +444,7 @@ fn a_logged_line_stays_one_line() {
 fn a_delivery_that_the_gateway_makes_itself_logs_nothing() {
     let call = "(call $log (i32.const 2) (i32.const 0x1000) (i32.const 3))";
     assert_eq!(logged(b"one", call).len(), 1);
-    let own = logged_of(uuid::Uuid::nil(), b"one", call);
+    let own = logged_lines(uuid::Uuid::nil(), b"one", call);
     assert!(own.is_empty(), "{own:?}");
 }
 
@@ -455,11 +488,11 @@ const OLD: &str = "the old key of 26 bytes...";
 const NEW: &str = "the new key of 26 bytes...";
 
 #[test]
-fn a_mac_fits_under_any_active_value_and_the_value_is_named() {
-    for (value, place) in [(OLD, 0), (NEW, 1)] {
+fn a_mac_matches_under_any_active_value_and_the_value_is_named() {
+    for (value, index) in [(OLD, 0), (NEW, 1)] {
         let arguments = mac_arguments(0, &signed(value));
         let (handled, _) = with_keys(&[OLD, NEW]).run(&arguments, VERIFY_MAC);
-        assert_eq!(handled.unwrap().key, Some(("secret".to_owned(), place)));
+        assert_eq!(handled.unwrap().key, Some(("secret".to_owned(), index)));
     }
     let (handled, _) = with_keys(&[OLD]).run(&mac_arguments(0, &signed(NEW)), VERIFY_MAC);
     let handled = handled.unwrap();
@@ -510,9 +543,9 @@ fn verify_signature(
 }
 
 #[test]
-fn a_public_key_signature_fits_under_its_own_scheme_alone() {
-    let fitting = verify_signature(with_public_key("secret"), 0, 0, 1).unwrap();
-    assert_eq!(fitting.key, Some(("secret".to_owned(), 0)));
+fn a_public_key_signature_matches_under_its_own_scheme_alone() {
+    let matched = verify_signature(with_public_key("secret"), 0, 0, 1).unwrap();
+    assert_eq!(matched.key, Some(("secret".to_owned(), 0)));
     for scheme in 1..7 {
         let other = verify_signature(with_public_key("secret"), scheme, 0, 1).unwrap();
         assert_eq!(other.key, None, "{scheme}");
@@ -523,7 +556,7 @@ fn a_public_key_signature_fits_under_its_own_scheme_alone() {
 }
 
 #[test]
-fn a_key_by_url_that_nobody_approved_fits_nothing() {
+fn a_key_from_an_unapproved_url_verifies_nothing() {
     for by_url in [1, 2] {
         let handled = verify_signature(with_public_key("secret"), 0, by_url, 1).unwrap();
         assert_eq!(handled.key, None);
@@ -549,12 +582,12 @@ fn secrets_as_public_keys_and_signed_secrets_end_the_delivery() {
 #[test]
 fn a_public_key_is_never_the_key_of_a_mac_which_anybody_could_make() {
     let (handled, _) = with_public_key("secret").run(&mac_arguments(0, &[0; 32]), VERIFY_MAC);
-    let refused = "the source has no secret named \"secret\"";
-    assert!(handled.unwrap_err().to_string().ends_with(refused));
+    let rejection = "the source has no secret named \"secret\"";
+    assert!(handled.unwrap_err().to_string().ends_with(rejection));
 }
 
 #[test]
-fn a_secret_that_is_known_and_has_no_value_fits_nothing() {
+fn a_secret_that_is_known_and_has_no_value_matches_nothing() {
     let mut probe = Probe::body(b"the body");
     probe.setup.keys.declare("secret");
     let (handled, _) = probe.run(&mac_arguments(0, &signed(OLD)), VERIFY_MAC);
@@ -562,36 +595,36 @@ fn a_secret_that_is_known_and_has_no_value_fits_nothing() {
 }
 
 #[test]
-fn a_rehearsal_tells_the_mac_that_would_have_fitted_and_a_delivery_keeps_no_record() {
+fn a_rehearsal_records_the_expected_mac_and_a_delivery_does_not() {
     let guest = Guest::new(PROBE).mark("ARGUMENTS", &string(&mac_arguments(0, &[0; 32])));
     let plugin = load(&sandbox(), guest.mark("CALL", VERIFY_MAC));
     let probe = with_keys(&[OLD, NEW]);
     let delivery = Arc::new(probe.delivery);
     let setup = Arc::new(probe.setup);
-    let (handled, asked) = plugin.rehearse(&delivery, &setup).unwrap();
+    let (handled, verify_requests) = plugin.rehearse(&delivery, &setup).unwrap();
     assert_eq!(handled.key, None);
-    match asked.as_slice() {
+    match verify_requests.as_slice() {
         [
             VerifyRequest::Mac {
                 secret,
-                fitting: Some(fitting),
+                fitting: Some(expected_mac),
                 ..
             },
         ] => {
-            assert_eq!((secret.as_str(), fitting), ("secret", &signed(OLD)));
+            assert_eq!((secret.as_str(), expected_mac), ("secret", &signed(OLD)));
         }
         other => panic!("{other:?}"),
     }
     assert!(
         CallState::new(delivery, setup, &SandboxLimits::default())
-            .asked
+            .verify_requests
             .is_none()
     );
 }
 
 #[test]
-fn a_token_fits_only_as_a_whole() {
-    for (value, fits) in [(NEW, 1), (&NEW[1..], 0), ("", 0)] {
+fn a_token_matches_only_as_a_whole() {
+    for (value, matches) in [(NEW, 1), (&NEW[1..], 0), ("", 0)] {
         let arguments = format!("secret{value}");
         let call = format!(
             "(i32.store (i32.const 0x7c00) (call $verify-token (i32.const 0x1000) (i32.const 6) (i32.const 0x1006) (i32.const {})))",
@@ -599,8 +632,8 @@ fn a_token_fits_only_as_a_whole() {
         );
         let mut probe = with_keys(&[OLD, NEW]);
         assert_eq!(
-            probe.ask(arguments.as_bytes(), &call).word(0),
-            fits,
+            probe.call_host(arguments.as_bytes(), &call).word(0),
+            matches,
             "{value}"
         );
     }
@@ -609,7 +642,7 @@ fn a_token_fits_only_as_a_whole() {
 #[test]
 fn a_digest_is_public_and_takes_no_secret() {
     let call = "(call $digest (i32.const 1) (i32.const 0x1010) (i32.const 2) (i32.const 0x7c00))";
-    let memory = with_keys(&[OLD]).ask(&mac_arguments(0, &[]), call);
+    let memory = with_keys(&[OLD]).call_host(&mac_arguments(0, &[]), call);
     assert_eq!(memory.bytes(0), crate::crypto::sha256(b"v0:the body"));
     let (handled, _) = with_keys(&[OLD]).run(&mac_arguments(6, &[]), call);
     assert_eq!(

@@ -164,8 +164,10 @@ async fn a_version_1_client_certificate_logs_in_only_with_its_own_key() {
     let url = server.url("postgres") + "?sslmode=require";
     assert!(!connects(&url, directory).await);
     assert!(connects(&format!("{url}&sslcert=a.crt&sslkey=a.key"), directory).await);
-    let mismatched =
-        DatabaseSettings::below(&format!("{url}&sslcert=a.crt&sslkey=b.key"), directory);
+    let mismatched = DatabaseSettings::from_url_relative_to(
+        &format!("{url}&sslcert=a.crt&sslkey=b.key"),
+        directory,
+    );
     assert!(
         mismatched
             .unwrap_err()

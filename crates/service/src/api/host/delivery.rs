@@ -42,7 +42,7 @@ impl TenantHost {
         let local = self
             .worker
             .upgrade()
-            .and_then(|slot| slot.get().map(ParkingHandle::of));
+            .and_then(|slot| slot.get().map(ParkingHandle::from_worker));
         (local.or_else(|| self.remote_parking.clone()))
             .ok_or(DeliveryError::Unsupported(NO_PARKING))
     }
@@ -267,7 +267,7 @@ impl DeliveryHost for TenantHost {
             events: Some(request.events),
             dry_run: request.is_dry_run,
             rate: request.rate,
-            who: request.who,
+            who: request.actor,
             reason: request.reason,
         };
         let parking = self.parking()?;

@@ -77,7 +77,7 @@ impl PluginCatalog for TenantPlugins {
         PluginCatalog::names(&self.context.active.registry)
     }
 
-    fn lacks(&self, name: &str, path: KeyPath) -> Problem {
+    fn missing_plugin_problem(&self, name: &str, path: KeyPath) -> Problem {
         if let Some(Err(error)) = self.uploads.provider(name, &*self.context) {
             return Problem::error(
                 path,
@@ -86,8 +86,12 @@ impl PluginCatalog for TenantPlugins {
         }
         let plugins = self.context.plugins();
         match plugins.withheld(name) {
-            Some(_) => plugins.lacks(name, path),
-            None => self.context.active.registry.lacks(name, path),
+            Some(_) => plugins.missing_plugin_problem(name, path),
+            None => self
+                .context
+                .active
+                .registry
+                .missing_plugin_problem(name, path),
         }
     }
 }
@@ -114,10 +118,10 @@ impl TenantHost {
             None => Arc::new(compile(|| Upload::read(&context.sandbox, content))?),
         };
         match upload.name() {
-            own if own == name => Ok(upload),
-            own => Err(format!(
+            declared_name if declared_name == name => Ok(upload),
+            declared_name => Err(format!(
                 "the name in the file's manifest is `{}`\nhint: use that name in the path",
-                own.escape_debug()
+                declared_name.escape_debug()
             )),
         }
     }

@@ -32,7 +32,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn json_is_indented_with_its_numbers_names_and_escapes_as_they_came() {
+    fn indenting_json_preserves_numbers_names_and_escapes() {
         let (_, text) = readable(br#" {"z":1.10,"z" :[ ],"a":["\\","\",{ ",1e400]}"#);
         let expected = r#"{
   "z": 1.10,
@@ -47,9 +47,9 @@ mod tests {
     }
 
     #[test]
-    fn the_text_of_deep_json_grows_with_its_length() {
-        let deep = "[".repeat(10_000) + &"]".repeat(10_000);
-        assert!(readable(deep.as_bytes()).1.len() < 40 * deep.len());
+    fn output_for_deeply_nested_json_grows_linearly() {
+        let nested_json = "[".repeat(10_000) + &"]".repeat(10_000);
+        assert!(readable(nested_json.as_bytes()).1.len() < 40 * nested_json.len());
     }
 
     #[test]

@@ -9,7 +9,7 @@ use hookgate_delivery::parking::ParkedEvent;
 use hookgate_delivery::parking::command::{Audit, Command, CommandKind, Report, Row, SkippedPart};
 use hookgate_message::Received;
 use hookgate_message::escape::{line, lines};
-use hookgate_payloads::{KEPT, KEPT_ATTRIBUTE};
+use hookgate_payloads::{KEPT_ATTRIBUTE, KEPT_PREFIX};
 use serde::Serialize;
 
 use super::payload;
@@ -36,7 +36,7 @@ const ERROR: usize = 200;
 const LAST_SECOND: u64 = 253_402_300_799;
 
 /// Prints through a buffer. A broken pipe, for example from `head`, is not an error.
-pub(super) fn to(
+pub(super) fn buffered(
     out: &mut dyn Write,
     print: impl FnOnce(&mut dyn Write) -> io::Result<()>,
 ) -> Result<(), CommandError> {
@@ -177,12 +177,12 @@ fn key(row: &Row, command: &Command, out: &mut dyn Write) -> io::Result<()> {
     for parked in &row.all {
         event(parked, out)?;
     }
-    let more = row.events.saturating_sub(row.all.len() as u64);
-    if more > 0 && command.id.is_none() {
+    let omitted = row.events.saturating_sub(row.all.len() as u64);
+    if omitted > 0 && command.id.is_none() {
         writeln!(
             out,
             "{}: see them with --events N or --id ID\n",
-            count(more, "more event")
+            count(omitted, "more event")
         )?;
     }
     Ok(())
@@ -227,9 +227,9 @@ fn event(parked: &ParkedEvent, out: &mut dyn Write) -> io::Result<()> {
     } else {
         field(out, "attempts", ["0, not attempted yet"])?;
     }
-    let whole = event.whole();
+    let message = event.whole();
     let pair = |name: &str, value: &str| format!("{name}: {value}");
-    let body = if let Ok(received) = Received::read_unresolved(&whole) {
+    let body = if let Ok(received) = Received::read_unresolved(&message) {
         field(out, "flags", &received.context.flags)?;
         field(out, "content type", received.content_type)?;
         field(
@@ -246,19 +246,19 @@ fn event(parked: &ParkedEvent, out: &mut dyn Write) -> io::Result<()> {
         field(
             out,
             "attributes",
-            whole
+            message
                 .attributes
                 .iter()
                 .map(|(name, value)| pair(name, value)),
         )?;
         event.body.as_bytes().into()
     };
-    if let Some(object) = whole.object() {
-        let kept = whole
+    if let Some(object) = message.object() {
+        let kept = message
             .attribute(KEPT_ATTRIBUTE)
-            .map(|name| format!("{KEPT}{name}"));
+            .map(|name| format!("{KEPT_PREFIX}{name}"));
         let key = kept
-            .or(whole.object_location().map(|location| location.key))
+            .or(message.object_location().map(|location| location.key))
             .unwrap_or_default();
         return field(
             out,
@@ -283,8 +283,8 @@ fn event(parked: &ParkedEvent, out: &mut dyn Write) -> io::Result<()> {
 
 pub(super) fn audit(records: &[Audit], limit: usize, out: &mut dyn Write) -> io::Result<()> {
     for record in records {
-        let what = format!("{:?}", record.what).to_lowercase();
-        writeln!(out, "{}  {what} by {}", time(record.at), line(&record.who))?;
+        let kind = format!("{:?}", record.what).to_lowercase();
+        writeln!(out, "{}  {kind} by {}", time(record.at), line(&record.who))?;
         field(out, "reason", record.reason.lines())?;
         field(
             out,
@@ -294,10 +294,10 @@ pub(super) fn audit(records: &[Audit], limit: usize, out: &mut dyn Write) -> io:
         field(out, "keys", &record.keys)?;
         field(out, "removed", &record.removed)?;
     }
-    let more = if records.len() == limit {
+    let suffix = if records.len() == limit {
         "; raise --limit to see older records"
     } else {
         ""
     };
-    writeln!(out, "{}{more}", count(records.len() as u64, "record"))
+    writeln!(out, "{}{suffix}", count(records.len() as u64, "record"))
 }

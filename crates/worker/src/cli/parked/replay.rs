@@ -20,10 +20,10 @@ use crate::cli::source::WorkerLocator;
 use crate::cli::{CommandError, failed, runtime};
 
 /// The interval for polling the keys that are being replayed.
-const POLL: Duration = Duration::from_millis(250);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// The time without progress after which the command suggests possible causes.
-const STALLED: Duration = Duration::from_secs(15);
+const STALL_THRESHOLD: Duration = Duration::from_secs(15);
 
 const HELP: &str = "\
 All events of a selected key are replayed, including events that do not match the filters.
@@ -63,37 +63,42 @@ impl<L: WorkerLocator> ReplayCommand<L> {
     /// Runs the command.
     pub fn run(&self, out: &mut dyn Write, err: &mut dyn Write) -> Result<(), CommandError> {
         let (common, command) = self.paced.command(CommandKind::Replay, None)?;
-        let which = &self.paced.change.which;
+        let selection = &self.paced.change.which;
         let replayed = runtime()?.block_on(async {
             let store = ParkingAccess::open(&common.config, command.changes()).await?;
             if command.changes() && store.is_stopped_worker() {
                 return Err(failed("no worker is running here\n\
                     hint: start the worker first, or use `parked retry`, which does not need a running worker"));
             }
-            let selected = (&command, which.destination.as_deref());
+            let selected = (&command, selection.destination.as_deref());
             let report = store.run(selected, SkipUnit::Item, &WorkerHistory::default(), err).await?.report;
             let failed = if report.changed {
-watch(&store, which, &report, err).await?
+watch(&store, selection, &report, err).await?
 } else {
 Vec::new()
 };
             Ok(ReplayReport { report, failed })
         })?;
         let keys = replayed.report.keys.len() as u64;
-        let again = replayed.failed.len() as u64;
-        print::to(out, |out| match (common.json, replayed.report.changed) {
+        let failed_again = replayed.failed.len() as u64;
+        print::buffered(out, |out| match (common.json, replayed.report.changed) {
             (true, _) => print::json(&replayed, out),
             (false, false) => print::report(&command, &replayed.report, &[], out),
             (false, true) => {
                 print::table(&replayed.failed, out)?;
-                writeln!(out, "{} of {} unparked", keys - again, count(keys, "key"))
+                writeln!(
+                    out,
+                    "{} of {} unparked",
+                    keys - failed_again,
+                    count(keys, "key")
+                )
             }
         })?;
-        match again {
+        match failed_again {
             0 => Ok(()),
             _ => Err(failed(format!(
                 "{} parked again\nhint: `{} parked show` prints the errors",
-                count(again, "key"),
+                count(failed_again, "key"),
                 program::name()
             ))),
         }
@@ -103,85 +108,87 @@ Vec::new()
 /// Waits until the replay of every key has finished. Returns the keys that failed again.
 async fn watch(
     store: &ParkingAccess,
-    which: &Selection,
+    selection: &Selection,
     report: &Report,
     err: &mut dyn Write,
 ) -> Result<Vec<Row>, CommandError> {
-    let mut left: BTreeMap<_, _> = report
+    let mut remaining: BTreeMap<_, _> = report
         .keys
         .iter()
         .map(|row| (row.key.clone(), row.events))
         .collect();
-    let amount = |left: &BTreeMap<String, u64>| {
+    let amount = |remaining: &BTreeMap<String, u64>| {
         format!(
             "{} of {}",
-            count(left.values().sum(), "event"),
-            count(left.len() as u64, "key")
+            count(remaining.values().sum(), "event"),
+            count(remaining.len() as u64, "key")
         )
     };
-    let mut told = amount(&left);
-    let mut told_at = Instant::now();
+    let mut reported = amount(&remaining);
+    let mut reported_at = Instant::now();
     let mut moved_at = Instant::now();
-    let _ = writeln!(err, "replaying {told}");
+    let _ = writeln!(err, "replaying {reported}");
     let mut list = Command::default();
     let mut failed = Vec::new();
-    list.which.key.clone_from(&which.filter.key);
-    while !left.is_empty() {
+    list.which.key.clone_from(&selection.filter.key);
+    while !remaining.is_empty() {
         let page = store
             .page(
                 &list,
-                which.destination.as_deref(),
+                selection.destination.as_deref(),
                 SkipUnit::Item,
                 &WorkerHistory::default(),
             )
             .await
-            .map_err(|(code, what)| {
+            .map_err(|(code, message)| {
                 (
                     code,
                     format!(
                         "{}\nthe replay continues without this command: see `parked list`",
-                        what.trim_end()
+                        message.trim_end()
                     ),
                 )
             })?;
         // Workers retry keys in name order, so progress happens on the first page that has an unfinished key.
         let next = page.report.next.clone();
-        if settle(&mut left, page.report, &mut failed) {
+        if settle(&mut remaining, page.report, &mut failed) {
             list.after = next;
         } else {
-            sleep(POLL).await;
+            sleep(POLL_INTERVAL).await;
         }
-        if told_at.elapsed() >= PROGRESS {
-            told_at = Instant::now();
-            if std::mem::replace(&mut told, amount(&left)) != told {
-                moved_at = told_at;
+        if reported_at.elapsed() >= PROGRESS {
+            reported_at = Instant::now();
+            if std::mem::replace(&mut reported, amount(&remaining)) != reported {
+                moved_at = reported_at;
             }
-            let hint = if moved_at.elapsed() >= STALLED {
+            let hint = if moved_at.elapsed() >= STALL_THRESHOLD {
                 "; check that a worker is running and the destination is up"
             } else {
                 ""
             };
-            let _ = writeln!(err, "{told} left{hint}");
+            let _ = writeln!(err, "{reported} left{hint}");
         }
     }
     Ok(failed)
 }
 
-/// Removes the keys whose replay has finished, according to `page`, from `left`. Returns whether all replayed keys on
+/// Removes the keys whose replay has finished, according to `page`, from `remaining`. Returns whether all replayed keys on
 /// the page have finished.
-fn settle(left: &mut BTreeMap<String, u64>, page: Report, failed: &mut Vec<Row>) -> bool {
-    let later = page.next.map(|last| left.split_off(&format!("{last}\0")));
-    let covered = std::mem::replace(left, later.unwrap_or_default());
-    let before = left.len();
+fn settle(remaining: &mut BTreeMap<String, u64>, page: Report, failed: &mut Vec<Row>) -> bool {
+    let later = page
+        .next
+        .map(|last| remaining.split_off(&format!("{last}\0")));
+    let covered = std::mem::replace(remaining, later.unwrap_or_default());
+    let before = remaining.len();
     for row in page
         .keys
         .into_iter()
         .filter(|row| covered.contains_key(&row.key))
     {
         match row.state {
-            KeyState::Retry => drop(left.insert(row.key, row.events)),
+            KeyState::Retry => drop(remaining.insert(row.key, row.events)),
             KeyState::Parked => failed.push(row),
         }
     }
-    left.len() == before
+    remaining.len() == before
 }

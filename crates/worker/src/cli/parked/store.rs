@@ -18,7 +18,7 @@ use serde::de::DeserializeOwned;
 use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at};
 
 use super::print::count;
-use crate::cli::admin_client::{LATER, ask};
+use crate::cli::admin_client::{COMMAND_TIMEOUT, send_request};
 use crate::cli::source::WorkerLocator;
 use crate::cli::{CommandError, failed};
 use crate::config::admin::AdminEndpoint;
@@ -106,32 +106,32 @@ impl ParkingAccess {
     ) -> Result<DetailedReport, CommandError> {
         let mut all = DetailedReport::default();
         let mut rest = command.clone();
-        let began = Instant::now();
-        let mut ticks = interval_at(began + PROGRESS, PROGRESS);
+        let started_at = Instant::now();
+        let mut ticks = interval_at(started_at + PROGRESS, PROGRESS);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
         loop {
-            let so_far = count(all.report.keys.len() as u64, "key");
-            let tell = || {
-                let _ = writeln!(err, "{so_far} after {} s", began.elapsed().as_secs());
+            let progress = count(all.report.keys.len() as u64, "key");
+            let report_progress = || {
+                let _ = writeln!(err, "{progress} after {} s", started_at.elapsed().as_secs());
             };
-            match telling(
+            match with_progress(
                 self.page(&rest, destination, unit, history),
                 &mut ticks,
-                tell,
+                report_progress,
             )
             .await
             {
                 Ok(page) => all.extend(page),
-                Err((code, what)) if all.report.changed => {
+                Err((code, message)) if all.report.changed => {
                     return Err((
                         code,
                         format!(
-                            "{}\n{so_far} changed before this error: see `parked audit`",
-                            what.trim_end()
+                            "{}\n{progress} changed before this error: see `parked audit`",
+                            message.trim_end()
                         ),
                     ));
                 }
-                Err(refusal) => return Err(refusal),
+                Err(error) => return Err(error),
             }
             rest.after.clone_from(&all.report.next);
             rest.limit = command
@@ -163,17 +163,17 @@ fn hide_panics_of_redb() {
     }));
 }
 
-/// Awaits `work` and calls `tell` on every tick until it completes.
-async fn telling<T>(
+/// Awaits `work` and calls `report_progress` on every tick until it completes.
+async fn with_progress<T>(
     work: impl Future<Output = T>,
     ticks: &mut Interval,
-    mut tell: impl FnMut(),
+    mut report_progress: impl FnMut(),
 ) -> T {
     let mut work = std::pin::pin!(work);
     loop {
         tokio::select! {
             done = &mut work => return done,
-            _ = ticks.tick() => tell(),
+            _ = ticks.tick() => report_progress(),
         }
     }
 }
@@ -182,10 +182,10 @@ async fn telling<T>(
 async fn post<T: DeserializeOwned>(
     worker: &AdminEndpoint,
     path: &str,
-    asked: &impl Serialize,
+    request: &impl Serialize,
 ) -> Result<T, CommandError> {
-    let body = serde_json::to_vec(asked).map_err(failed)?;
-    match ask(worker, Method::POST, path, body, LATER).await? {
+    let body = serde_json::to_vec(request).map_err(failed)?;
+    match send_request(worker, Method::POST, path, body, COMMAND_TIMEOUT).await? {
         (StatusCode::OK, body) => serde_json::from_slice(&body).map_err(failed),
         (StatusCode::NOT_FOUND, _) => Err(failed(
             "the running worker is older than this command\n\

@@ -25,7 +25,7 @@ pub struct Payloads {
 impl Payloads {
     /// Returns the store's location. A directory is resolved against `base`, and `aws` has the defaults for a bucket.
     pub fn location(&self, base: &Path, aws: AwsSettings) -> Result<PayloadLocation, Problem> {
-        let error = |key, what| Problem::error(KeyPath::new(&["payloads", key]), what);
+        let error = |key, message| Problem::error(KeyPath::new(&["payloads", key]), message);
         let Some(url) = &self.url else {
             let path = self.directory.as_deref().unwrap_or(Path::new("payloads"));
             return match path.to_string_lossy().trim() {
@@ -65,6 +65,6 @@ impl Payloads {
             endpoint: endpoint.or(aws.endpoint),
             ..aws
         };
-        PayloadLocation::in_s3(url, aws).map_err(|what| error("url", what))
+        PayloadLocation::in_s3(url, aws).map_err(|message| error("url", message))
     }
 }

@@ -23,46 +23,46 @@ const MAX_HEADERS: usize = 100;
 
 /// Adds the destination's headers and credentials to `options`.
 pub(super) fn read(
-    written: &Written,
+    raw: &Written,
     options: &mut HttpOptions,
     at: impl Fn(&str) -> KeyPath,
     loader: &mut Loader<'_>,
 ) {
-    if written.headers.len() + written.secret_headers.len() > MAX_HEADERS {
+    if raw.headers.len() + raw.secret_headers.len() > MAX_HEADERS {
         return loader.error(
             at("headers"),
             format!("a destination can have at most {MAX_HEADERS} headers"),
         );
     }
-    if let Some(basic) = &written.basic_auth {
+    if let Some(basic) = &raw.basic_auth {
         let both = "this key cannot be combined with `oauth2`\nhint: remove one of them";
-        loader.refuse(at("basic_auth"), written.oauth2.is_some().then_some(both));
+        loader.reject(at("basic_auth"), raw.oauth2.is_some().then_some(both));
         basic_auth(basic, options, &at("basic_auth"), loader);
     }
-    if let Some(section) = &written.oauth2 {
-        options.oauth2 = oauth2(section, written, &at("oauth2"), loader);
+    if let Some(section) = &raw.oauth2 {
+        options.oauth2 = oauth2(section, raw, &at("oauth2"), loader);
     }
-    for (name, value) in &written.headers {
+    for (name, value) in &raw.headers {
         let at = at("headers").then(name);
         if name.eq_ignore_ascii_case("authorization") || SecretRef::parse(value).is_some() {
-            let what = "this value is sent exactly as it is written\n\
+            let message = "this value is sent exactly as it is written\n\
                 hint: for a credential, use `secret_headers` with a reference such as \"env:NAME\"";
-            loader.warn(at.clone(), what);
+            loader.warn(at.clone(), message);
         }
         if name.eq_ignore_ascii_case("authorization") {
             options.redactor.add(value.as_bytes());
         }
-        let added = add_header(options, written, (name, value.as_bytes()), false);
+        let added = add_header(options, raw, (name, value.as_bytes()), false);
         loader.take(&at, added);
     }
-    for (name, place) in written
+    for (name, secret_ref) in raw
         .template
         .iter()
         .flat_map(|template| &template.secret_fields)
     {
         let value = secret(
             &at("template").then("secret_fields").then(name),
-            Some(place),
+            Some(secret_ref),
             loader,
         );
         let value = value.as_ref().map_or(&b"***"[..], SecretValue::expose);
@@ -75,11 +75,11 @@ pub(super) fn read(
             &quoted(&String::from_utf8_lossy(value)),
         ]);
     }
-    for (name, place) in &written.secret_headers {
+    for (name, secret_ref) in &raw.secret_headers {
         let at = at("secret_headers").then(name);
-        if let Some(value) = secret(&at, Some(place), loader) {
+        if let Some(value) = secret(&at, Some(secret_ref), loader) {
             options.redactor.add(value.expose());
-            let added = add_header(options, written, (name, value.expose()), true);
+            let added = add_header(options, raw, (name, value.expose()), true);
             loader.take(&at, added);
         }
     }
@@ -87,7 +87,7 @@ pub(super) fn read(
 
 fn add_header(
     options: &mut HttpOptions,
-    written: &Written,
+    section: &Written,
     (name, value): (&str, &[u8]),
     is_secret: bool,
 ) -> Result<(), &'static str> {
@@ -96,7 +96,7 @@ fn add_header(
     if is_reserved(&name) {
         return Err("only Hookgate can set this header\nhint: choose another name");
     }
-    if name == AUTHORIZATION && (written.basic_auth.is_some() || written.oauth2.is_some()) {
+    if name == AUTHORIZATION && (section.basic_auth.is_some() || section.oauth2.is_some()) {
         return Err("`basic_auth` and `oauth2` set this header\nhint: remove one of the settings");
     }
     let mut value = HeaderValue::from_bytes(value.trim_ascii()).map_err(|_| CONTROL_CHARACTER)?;
@@ -111,9 +111,13 @@ const CONTROL_CHARACTER: &str = "the value contains a line break or another cont
     hint: save the value on one line, encoded as UTF-8";
 
 /// Reads a required secret that is sent as text.
-fn secret(at: &KeyPath, place: Option<&SecretRef>, loader: &mut Loader<'_>) -> Option<SecretValue> {
-    let place = loader.take(at, place.ok_or(REQUIRED))?;
-    let value = loader.secret(at, place)?;
+fn secret(
+    at: &KeyPath,
+    secret_ref: Option<&SecretRef>,
+    loader: &mut Loader<'_>,
+) -> Option<SecretValue> {
+    let secret_ref = loader.take(at, secret_ref.ok_or(REQUIRED))?;
+    let value = loader.secret(at, secret_ref)?;
     let checked = match value.expose() {
         [] => Err("the secret is empty"),
         bytes if bytes.iter().any(u8::is_ascii_control) => Err(CONTROL_CHARACTER),
@@ -149,7 +153,7 @@ fn basic_auth(
 
 fn oauth2(
     section: &OAuth2,
-    written: &Written,
+    raw: &Written,
     at: &KeyPath,
     loader: &mut Loader<'_>,
 ) -> Option<OAuth2Settings> {
@@ -163,10 +167,10 @@ fn oauth2(
         loader,
     );
     for name in ["grant_type", "scope", "client_id", "client_secret"] {
-        let own = "only Hookgate can set this parameter\nhint: use the other keys of `oauth2`";
-        loader.refuse(
+        let message = "only Hookgate can set this parameter\nhint: use the other keys of `oauth2`";
+        loader.reject(
             at.then("parameters").then(name),
-            section.parameters.contains_key(name).then_some(own),
+            section.parameters.contains_key(name).then_some(message),
         );
     }
     let at = at.then("token_url");
@@ -176,14 +180,14 @@ fn oauth2(
         .ok_or(REQUIRED)
         .and_then(parse_url);
     let token_url = loader.take(&at, token_url)?;
-    loader.take(&at, check_address(&token_url, written.allow_private))?;
+    loader.take(&at, check_address(&token_url, raw.allow_private))?;
     let local =
         "the URL refers to the local host\nhint: if this is intended, set `allow_private = true`";
-    loader.refuse(
+    loader.reject(
         at.clone(),
-        (is_local(&token_url) && !written.allow_private).then_some(local),
+        (is_local(&token_url) && !raw.allow_private).then_some(local),
     );
-    warn_of_plain_http(&token_url, written, at, loader);
+    warn_of_plain_http(&token_url, raw, at, loader);
     Some(OAuth2Settings {
         token_url,
         client_id: client_id?,
@@ -197,11 +201,11 @@ fn oauth2(
 /// Warns if credentials would cross the internet without TLS.
 pub(super) fn warn_of_plain_http(
     url: &Uri,
-    written: &Written,
+    section: &Written,
     at: KeyPath,
     loader: &mut Loader<'_>,
 ) {
-    if url.scheme_str() == Some("http") && !written.allow_private && !is_local(url) {
+    if url.scheme_str() == Some("http") && !section.allow_private && !is_local(url) {
         loader.warn(
             at,
             "credentials are sent to this URL without encryption\nhint: use an https:// URL",

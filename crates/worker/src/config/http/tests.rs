@@ -134,10 +134,10 @@ async fn a_rate_spaces_the_requests() {
     ] {
         let worker = loaded(&configuration(settings), &[]).unwrap().settings;
         let pace = worker.destinations["app"].call.pace().unwrap();
-        let began = tokio::time::Instant::now();
+        let started_at = tokio::time::Instant::now();
         pace.next_request().await;
         pace.next_request().await;
-        assert_eq!(began.elapsed().as_millis(), milliseconds, "{settings}");
+        assert_eq!(started_at.elapsed().as_millis(), milliseconds, "{settings}");
     }
     expect_problems(&[
         ("max_per_second = -1", "not a rate"),
@@ -152,7 +152,7 @@ fn a_preset_has_the_rate_of_its_service_unless_one_is_set() {
         ("template.preset = 'pagerduty'", 500),
         ("template.preset = 'slack'\nmax_per_second = 0", 0),
     ] {
-        let written: super::Written = toml::from_str(settings).unwrap();
-        assert_eq!(written.interval().as_millis(), milliseconds, "{settings}");
+        let section: super::Written = toml::from_str(settings).unwrap();
+        assert_eq!(section.interval().as_millis(), milliseconds, "{settings}");
     }
 }

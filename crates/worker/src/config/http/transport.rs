@@ -19,18 +19,18 @@ const NO_CERTIFICATE: &str = "no valid certificate was found\n\
 
 /// Reads the settings. A setting that has an error is left out, and the error is recorded.
 pub(in crate::config) fn read(
-    written: &Written,
+    section: &Written,
     at: impl Fn(&str) -> KeyPath,
     loader: &mut Loader<'_>,
 ) -> Transport {
-    let proxy = written.proxy.as_deref();
+    let proxy = section.proxy.as_deref();
     let mut transport = Transport {
-        client_certificate: client_certificate(written, &at, loader).map(Arc::new),
+        client_certificate: client_certificate(section, &at, loader).map(Arc::new),
         proxy: proxy.and_then(|text| loader.proxy(&at("proxy"), text)),
         ..Transport::default()
     };
     let at = at("certificate_authorities");
-    if let Some(location) = &written.certificate_authorities
+    if let Some(location) = &section.certificate_authorities
         && let Some(trusted) = certificates(&at, location, loader)
     {
         let verifier = CertificateVerifier::new(
@@ -45,23 +45,23 @@ pub(in crate::config) fn read(
 }
 
 fn client_certificate(
-    written: &Written,
+    section: &Written,
     at: impl Fn(&str) -> KeyPath,
     loader: &mut Loader<'_>,
 ) -> Option<CertifiedKey> {
-    let Some(certificate) = &written.client_certificate else {
-        let missing = written
+    let Some(certificate) = &section.client_certificate else {
+        let missing = section
             .client_key
             .as_ref()
             .map(|_| "this key is required when `client_key` is set");
-        loader.refuse(at("client_certificate"), missing);
+        loader.reject(at("client_certificate"), missing);
         return None;
     };
     let chain = certificates(&at("client_certificate"), certificate, loader)?;
     let at = at("client_key");
     let key = pem_text(
         &at,
-        written.client_key.as_ref().unwrap_or(certificate),
+        section.client_key.as_ref().unwrap_or(certificate),
         loader,
     )?;
     // The parser's errors may quote a line of the key.
@@ -89,8 +89,8 @@ fn certificates(
 fn pem_text(at: &KeyPath, location: &str, loader: &mut Loader<'_>) -> Option<SecretValue> {
     // The error for a missing file would quote its path, which here is a key.
     if location.contains("-----") || location.contains('\n') {
-        let what = "the value is PEM text\nhint: give the path of a file, or a reference such as \"env:NAME\"";
-        loader.error(at.clone(), what);
+        let message = "the value is PEM text\nhint: give the path of a file, or a reference such as \"env:NAME\"";
+        loader.error(at.clone(), message);
         return None;
     }
     loader.read(at, &pem_reference(location))

@@ -6,10 +6,10 @@ use super::*;
 const HOUR: Duration = Duration::from_hours(1);
 
 /// Inserts a row for each of the comma-separated idempotency keys. The first letter becomes the row's ordering key.
-async fn write(sql: &Sql, effects: &str) {
-    sql.ask(&format!(
+async fn write(sql: &Sql, idempotency_keys: &str) {
+    sql.query(&format!(
         "INSERT INTO hookgate.outbox (destination, key, effect, type, body)
-         SELECT 'mail', left(effect, 1), effect, 'sent', '' FROM unnest('{{{effects}}}'::text[]) effect"
+         SELECT 'mail', left(effect, 1), effect, 'sent', '' FROM unnest('{{{idempotency_keys}}}'::text[]) effect"
     ))
     .await;
 }
@@ -17,13 +17,16 @@ async fn write(sql: &Sql, effects: &str) {
 async fn take(
     outbox: &Outbox,
     after: &str,
-    most: usize,
+    limit: usize,
     lease: Duration,
 ) -> (String, Vec<LeasedRow>) {
-    let mut rows = outbox.take("mail", after, most, lease, HOUR).await.unwrap();
+    let mut rows = outbox
+        .take("mail", after, limit, lease, HOUR)
+        .await
+        .unwrap();
     rows.sort_by(|a, b| a.key.cmp(&b.key));
-    let effects: Vec<_> = rows.iter().map(|row| &*row.effect).collect();
-    (effects.join(" "), rows)
+    let idempotency_keys: Vec<_> = rows.iter().map(|row| &*row.idempotency_key).collect();
+    (idempotency_keys.join(" "), rows)
 }
 
 #[tokio::test]
@@ -38,10 +41,10 @@ async fn only_first_rows_are_leased_and_an_old_lease_changes_nothing() {
             .unwrap()
             .is_empty()
     );
-    let (effects, old) = take(&outbox, "a", 1, Duration::ZERO).await;
-    assert_eq!(effects, "b1");
-    let (effects, rows) = take(&outbox, "", 9, HOUR).await;
-    assert_eq!(effects, "a1 b1 c1");
+    let (idempotency_keys, old) = take(&outbox, "a", 1, Duration::ZERO).await;
+    assert_eq!(idempotency_keys, "b1");
+    let (idempotency_keys, rows) = take(&outbox, "", 9, HOUR).await;
+    assert_eq!(idempotency_keys, "a1 b1 c1");
     outbox.release(&old[0]).await.unwrap();
     outbox
         .fail(&old[0], 1, "late", Some(Duration::ZERO))
@@ -64,13 +67,13 @@ async fn a_row_that_commits_after_a_later_one_has_left_is_still_found() {
         .await
         .unwrap();
     let outbox = Outbox::new(settings);
-    slow.ask("BEGIN").await;
+    slow.query("BEGIN").await;
     write(&slow, "a1").await;
     write(&quick, "a2").await;
-    let (effects, rows) = take(&outbox, "", 9, HOUR).await;
-    assert_eq!(effects, "a2");
+    let (idempotency_keys, rows) = take(&outbox, "", 9, HOUR).await;
+    assert_eq!(idempotency_keys, "a2");
     outbox.delete(&rows[0]).await.unwrap();
-    slow.ask("COMMIT").await;
+    slow.query("COMMIT").await;
     assert_eq!(take(&outbox, "", 9, HOUR).await.0, "a1");
 }
 
@@ -79,19 +82,19 @@ async fn each_row_of_an_event_has_its_own_idempotency_key_for_a_role_that_may_on
     let (sql, _) = migrated().await;
     let role = &sql.name;
     write(&sql, "a1").await;
-    sql.ask(&format!(
+    sql.query(&format!(
         "DELETE FROM hookgate.outbox; CREATE ROLE {role}; GRANT USAGE ON SCHEMA hookgate TO {role};
          GRANT INSERT ON hookgate.outbox TO {role}; SET ROLE {role};
          INSERT INTO hookgate.outbox (destination, key, type, body) VALUES ('mail', 'a', 'sent', '')"
     ))
     .await;
     write(&sql, "a1,a2,a1").await;
-    let effects = "RESET ROLE; SELECT regexp_replace(effect, '^[0-9a-f-]{36}$', 'random') FROM hookgate.outbox ORDER BY position";
-    assert_eq!(sql.ask(effects).await, "random\na1#2\na2\na1#3");
+    let idempotency_keys = "RESET ROLE; SELECT regexp_replace(effect, '^[0-9a-f-]{36}$', 'random') FROM hookgate.outbox ORDER BY position";
+    assert_eq!(sql.query(idempotency_keys).await, "random\na1#2\na2\na1#3");
 }
 
 #[tokio::test]
-async fn a_row_past_a_limit_is_refused_with_that_limit() {
+async fn a_row_that_exceeds_a_limit_is_rejected_and_the_error_names_the_limit() {
     let (sql, _) = migrated().await;
     write(&sql, "a1").await;
     for (change, limit) in [
@@ -113,25 +116,25 @@ async fn a_row_past_a_limit_is_refused_with_that_limit() {
         ),
     ] {
         let change = format!("UPDATE hookgate.outbox SET {change}");
-        let refused = Failure::from(sql.client.batch_execute(&change).await.unwrap_err());
+        let failure = Failure::from(sql.client.batch_execute(&change).await.unwrap_err());
         assert!(
-            !refused.may_pass() && refused.to_string().contains(limit),
+            !failure.may_pass() && failure.to_string().contains(limit),
             "{limit}"
         );
     }
 }
 
 #[tokio::test]
-async fn the_rows_behind_a_first_one_are_not_read() {
+async fn rows_after_the_first_of_a_key_are_not_read() {
     let (sql, settings) = migrated().await;
-    sql.ask(
+    sql.query(
         "INSERT INTO hookgate.outbox (destination, key, type, body)
          SELECT 'mail', 'k' || n % 3, 'sent', '' FROM generate_series(1, 30000) n; ANALYZE hookgate.outbox",
     )
     .await;
-    let take = Outbox::new(settings).0.sql(TAKE);
+    let take = Outbox::new(settings).0.sql(LEASE_ROWS);
     let plan = sql
-        .ask(&format!(
+        .query(&format!(
             "PREPARE take (text, text, bigint, float8, float8) AS {take}; EXPLAIN (ANALYZE, BUFFERS) EXECUTE take('mail', '', 32, 1, 660)"
         ))
         .await;
@@ -152,7 +155,7 @@ async fn rows_from_before_the_clock_was_set_back_are_leased_once() {
     let (_, rows) = take(&outbox, "", 9, HOUR).await;
     outbox.fail(&rows[1], 1, "parked", None).await.unwrap();
     write(&sql, "a2,c1").await;
-    sql.ask("UPDATE hookgate.outbox SET created_at = created_at + interval '1 day', due_at = due_at + interval '1 day'").await;
+    sql.query("UPDATE hookgate.outbox SET created_at = created_at + interval '1 day', due_at = due_at + interval '1 day'").await;
     assert_eq!(take(&outbox, "", 9, HOUR).await.0, "a1 c1");
     assert_eq!(take(&outbox, "", 9, HOUR).await.0, "");
 }

@@ -102,7 +102,9 @@ pub(super) fn write_request(replay: &Replay, out: &mut dyn Write) -> io::Result<
     write_field("events", &filter::arguments(&request.filter), out)?;
     write_field("sent", &plan(request), out)?;
     match (&replay.cancelled, replay.finished_at) {
-        (Some((at, who)), _) => write_field("cancelled", &format!("{} by {who}", time(*at)), out),
+        (Some((at, actor)), _) => {
+            write_field("cancelled", &format!("{} by {actor}", time(*at)), out)
+        }
         (None, Some(at)) => write_field("ended", &time(at), out),
         (None, None) => Ok(()),
     }

@@ -91,7 +91,7 @@ pub struct Plan {
 
 impl Plan {
     /// Generates the plan for a seed.
-    pub fn of(seed: u64) -> Self {
+    pub fn from_seed(seed: u64) -> Self {
         let mut rng = Rng::with_seed(seed);
         let mut plan = Self {
             seed,

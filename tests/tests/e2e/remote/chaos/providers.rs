@@ -71,7 +71,7 @@ impl Providers {
     }
 
     /// Returns the journal entries of all events.
-    pub fn seen(&self) -> Vec<EventLog> {
+    pub fn event_logs(&self) -> Vec<EventLog> {
         self.journal().seen.clone()
     }
 

@@ -14,7 +14,7 @@ pub struct Verdict {
     /// The number of events that got a 2xx but have no message.
     pub lost: usize,
     /// The number of duplicate messages.
-    pub doubled: usize,
+    pub duplicated: usize,
     /// The number of event pairs to which the ordering guarantee applies.
     pub ordered_pairs: usize,
     /// A description of every violated guarantee.
@@ -23,7 +23,7 @@ pub struct Verdict {
 
 impl Verdict {
     /// Checks the queue's messages, given in queue order, against the events and their journal entries.
-    pub fn of(events: &[(Event, Bytes)], seen: &[EventLog], queue: &[Message]) -> Self {
+    pub fn evaluate(events: &[(Event, Bytes)], seen: &[EventLog], queue: &[Message]) -> Self {
         let mut by_event: HashMap<(&str, &str), Vec<&Message>> = HashMap::new();
         for message in queue {
             let key = (message.source.as_str(), message.id.as_str());
@@ -54,7 +54,7 @@ impl Verdict {
             self.errors.push(format!("{id} is LOST: it got a 2xx"));
         }
         if times > 1 {
-            self.doubled += times - 1;
+            self.duplicated += times - 1;
             self.errors
                 .push(format!("{id} is in the queue {times} times"));
         }
@@ -129,13 +129,13 @@ mod tests {
             acknowledged: Some(read),
             successes: 1,
         };
-        let verdict = Verdict::of(
+        let verdict = Verdict::evaluate(
             &[event("a"), event("b")].map(|event| (event, Bytes::from("body"))),
             &[seen(0, 1), seen(2, 3)],
             queue,
         );
         assert!(queue.len() < 2 || verdict.ordered_pairs == 1);
-        (verdict.lost, verdict.doubled, verdict.errors.join("; "))
+        (verdict.lost, verdict.duplicated, verdict.errors.join("; "))
     }
 
     #[test]
@@ -148,10 +148,10 @@ mod tests {
         );
         let lost = describe_errors(std::slice::from_ref(&a));
         assert!(lost.0 == 1 && lost.2.contains("b is LOST"), "{lost:?}");
-        let doubled = describe_errors(&[a.clone(), b.clone(), message("b", 3)]);
+        let duplicated = describe_errors(&[a.clone(), b.clone(), message("b", 3)]);
         assert!(
-            doubled.1 == 1 && doubled.2.contains("2 times"),
-            "{doubled:?}"
+            duplicated.1 == 1 && duplicated.2.contains("2 times"),
+            "{duplicated:?}"
         );
         let turned = describe_errors(&[message("a", 3), b.clone()]);
         assert!(turned.2.contains("a comes after b"), "{turned:?}");

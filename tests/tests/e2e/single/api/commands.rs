@@ -121,7 +121,7 @@ async fn deleting_a_route_warns_of_its_waiting_events() {
     let site = site_with("");
     site.configure(&API.replace(":0'", &format!(":{}'", setup::port())));
     let gateway = site.serve().await;
-    let client = Client::of(&gateway);
+    let client = Client::for_gateway(&gateway);
     client.onboard("acme", &application).await;
     client
         .expect("POST tenants/acme/destinations/app/pause", json!({}), 200)

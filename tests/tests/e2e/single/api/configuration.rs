@@ -7,7 +7,7 @@ async fn a_reload_keeps_the_tenants_of_the_api_and_cannot_take_their_names_or_ke
     let application = Application::start().await;
     let site = site_with("");
     let gateway = site.serve().await;
-    let client = Client::of(&gateway);
+    let client = Client::for_gateway(&gateway);
     client.onboard("acme", &application).await;
     assert!(
         site.reload(
@@ -74,7 +74,7 @@ async fn events_are_parked_if_the_file_loses_a_destination_that_a_route_of_the_a
         archive.url
     ));
     let gateway = site.serve().await;
-    let client = Client::of(&gateway);
+    let client = Client::for_gateway(&gateway);
     client.create("acme", json!({})).await;
     client
         .create("acme/routes/all", json!({ "to": ["archive"] }))
@@ -97,7 +97,7 @@ async fn a_worker_that_a_reload_starts_knows_the_tenants_of_the_api() {
     let application = Application::start().await;
     let site = site_with("destinations = false\n");
     let gateway = site.serve().await;
-    let client = Client::of(&gateway);
+    let client = Client::for_gateway(&gateway);
     for (tenant, state) in [("held", "paused"), ("acme", "active")] {
         client.create(tenant, json!({ "state": state })).await;
         client

@@ -16,7 +16,7 @@ async fn events_follow_their_sources_at_once(rounds: usize) {
     let gateways = [sites[0].serve().await, sites[1].serve().await];
     for round in 0..rounds {
         let tenant = format!("t{round}");
-        Client::of(&gateways[round % 2])
+        Client::for_gateway(&gateways[round % 2])
             .onboard(&tenant, &application)
             .await;
         tokio::join!(
@@ -47,7 +47,9 @@ async fn running_and_restarted_gateways_accept_and_deliver_while_postgres_is_sto
     let server = Postgres::start("", &[]).unwrap();
     let [site, new] = [(); 2].map(|()| site_with(&shared(&server.url("postgres"))));
     let gateway = site.serve().await;
-    Client::of(&gateway).onboard("acme", &application).await;
+    Client::for_gateway(&gateway)
+        .onboard("acme", &application)
+        .await;
     assert_eq!(status(&gateway, "acme/unknown", SECRET, "a").await, 404);
     server.crash().unwrap();
 
@@ -61,7 +63,7 @@ async fn running_and_restarted_gateways_accept_and_deliver_while_postgres_is_sto
     .await;
     send(&gateway, "acme", "a1").await;
     application.receives(&["acme a1"]).await;
-    Client::of(&gateway)
+    Client::for_gateway(&gateway)
         .expect("GET tenants", json!({}), 503)
         .await;
     until_drained(&gateway).await;
@@ -92,7 +94,7 @@ async fn a_worker_that_is_cut_off_delays_the_events_of_a_changed_tenant_and_deli
     let database = Postgres::shared().database().await.unwrap();
     let role = &database.name;
     database
-        .ask(&format!("CREATE ROLE {role} LOGIN SUPERUSER"))
+        .query(&format!("CREATE ROLE {role} LOGIN SUPERUSER"))
         .await;
     let sections = format!(
         "{}[queue.listen]\naddress = '127.0.0.1:{}'\naccess_keys.worker = 'file:admin.key'\n[worker]\nmax_in_flight = 10\nadmin_listen = '127.0.0.1:0'\n",
@@ -106,7 +108,7 @@ async fn a_worker_that_is_cut_off_delays_the_events_of_a_changed_tenant_and_deli
         command
     };
     let gateway = Gateway::launch(serve("gateway", &database.url), site.path()).await;
-    let client = Client::of(&gateway);
+    let client = Client::for_gateway(&gateway);
     client.onboard("acme", &old).await;
     client.onboard("other", &other).await;
     let url = format!(
@@ -117,9 +119,9 @@ async fn a_worker_that_is_cut_off_delays_the_events_of_a_changed_tenant_and_deli
         .await
         .unwrap();
 
-    database.ask(&format!("ALTER ROLE {role} NOLOGIN")).await;
+    database.query(&format!("ALTER ROLE {role} NOLOGIN")).await;
     database
-        .ask(&format!(
+        .query(&format!(
             "SELECT pg_terminate_backend(pid, 10000) FROM pg_stat_activity WHERE usename = '{role}'"
         ))
         .await;
@@ -141,7 +143,7 @@ async fn a_worker_that_is_cut_off_delays_the_events_of_a_changed_tenant_and_deli
     gateway.until_dequeued().await;
     assert_eq!((old.mock.calls(), new.mock.calls()), (0, 0));
 
-    database.ask(&format!("ALTER ROLE {role} LOGIN")).await;
+    database.query(&format!("ALTER ROLE {role} LOGIN")).await;
     for id in &ids[27..] {
         send(&gateway, "acme", id).await;
     }
@@ -166,11 +168,11 @@ async fn a_machine_that_was_down_during_a_deletion_removes_its_own_data() {
     assert_eq!(site.run("migrate", 0).await, "");
     let gateway = site.serve().await;
     let running = other.serve().await;
-    let client = Client::of(&running);
+    let client = Client::for_gateway(&running);
     application.mock.reject("/acme/orders p1", 422);
     client.onboard("acme", &application).await;
     send(&gateway, "acme", "p1").await;
-    site.finds("--state parked", &["p1"]).await;
+    site.until_found("--state parked", &["p1"]).await;
     until_drained(&gateway).await;
     gateway.kill().await.unwrap();
 
@@ -184,5 +186,5 @@ async fn a_machine_that_was_down_during_a_deletion_removes_its_own_data() {
     site.logs("the data of a deleted tenant has been removed")
         .await;
     assert!(!site.run("parked list", 0).await.contains("acme"));
-    site.finds("--tenant acme", &[]).await;
+    site.until_found("--tenant acme", &[]).await;
 }

@@ -32,9 +32,9 @@ async fn follow_runbook(site: &SingleSite, database: &Sql, words: &str) {
 async fn replace_with_empty(Sql { name, .. }: &Sql) -> Sql {
     let server = Postgres::shared().connect("postgres").await.unwrap();
     server
-        .ask(&format!("DROP DATABASE {name} WITH (FORCE)"))
+        .query(&format!("DROP DATABASE {name} WITH (FORCE)"))
         .await;
-    server.ask(&format!("CREATE DATABASE {name}")).await;
+    server.query(&format!("CREATE DATABASE {name}")).await;
     Postgres::shared().connect(name).await.unwrap()
 }
 
@@ -66,9 +66,11 @@ async fn a_database_with_all_stores_is_restored_while_processes_run() {
     let site = site_with(&format!("{sections}[worker]\nvisibility = '3s'\n"));
     site.run("migrate", 0).await;
     let gateway = site.serve().await;
-    Client::of(&gateway).onboard("acme", &application).await;
+    Client::for_gateway(&gateway)
+        .onboard("acme", &application)
+        .await;
     send(&gateway, "acme", "a1").await;
-    site.finds("--state delivered", &["a1"]).await;
+    site.until_found("--state delivered", &["a1"]).await;
     until_drained(&gateway).await;
     follow_runbook(&site, &database, "pg_dump").await;
 
@@ -83,7 +85,7 @@ async fn a_database_with_all_stores_is_restored_while_processes_run() {
     let new = new_site.serve().await;
     assert_contains(&new.page("/readyz").await, "\"ready\":false");
     assert_eq!(status(&new, "acme/orders", SECRET, "b").await, 503);
-    Client::of(&new)
+    Client::for_gateway(&new)
         .expect("PUT tenants/new", json!({}), 503)
         .await;
     new_site.logs("the history cannot be written").await;
@@ -92,7 +94,7 @@ async fn a_database_with_all_stores_is_restored_while_processes_run() {
     recovers(&gateway).await;
     recovers(&new).await;
     application.receives(&["acme a1", "acme a2"]).await;
-    site.finds("--state delivered", &["a1", "a2"]).await;
+    site.until_found("--state delivered", &["a1", "a2"]).await;
 
     // This is the state of the tables in the middle of a restore without a transaction.
     for table in [
@@ -102,7 +104,7 @@ async fn a_database_with_all_stores_is_restored_while_processes_run() {
     ] {
         let (_, name) = table.split_once('.').unwrap();
         database
-            .ask(&format!("ALTER TABLE {table} DROP CONSTRAINT {name}_pkey"))
+            .query(&format!("ALTER TABLE {table} DROP CONSTRAINT {name}_pkey"))
             .await;
     }
     for command in [
@@ -123,7 +125,9 @@ async fn a_fleet_keeps_its_tenants_until_the_store_is_restored_or_given_up() {
     let database = Postgres::shared().database().await.unwrap();
     let [site, new_site] = [(); 2].map(|()| site_with(&(shared(&database.url) + SIGN_ON)));
     let gateway = site.serve().await;
-    Client::of(&gateway).onboard("acme", &application).await;
+    Client::for_gateway(&gateway)
+        .onboard("acme", &application)
+        .await;
     follow_runbook(&site, &database, "pg_dump").await;
     gateway.terminate().await.unwrap();
 
@@ -139,7 +143,7 @@ async fn a_fleet_keeps_its_tenants_until_the_store_is_restored_or_given_up() {
         site.run("check", 0).await,
         site.run("status", 0).await,
         console_overview(&gateway).await,
-        Client::of(&gateway)
+        Client::for_gateway(&gateway)
             .expect("PUT tenants/new", json!({}), 503)
             .await
             .to_string(),
@@ -165,7 +169,9 @@ async fn a_fleet_keeps_its_tenants_until_the_store_is_restored_or_given_up() {
     recovers(&gateway).await;
     recovers(&new).await;
     assert_eq!(status(&new, "acme/orders", SECRET, "b2").await, 404);
-    Client::of(&new).onboard("acme", &application).await;
+    Client::for_gateway(&new)
+        .onboard("acme", &application)
+        .await;
     send(&gateway, "acme", "a2").await;
 }
 
@@ -177,7 +183,9 @@ async fn the_loss_of_a_database_with_the_parking_store_can_be_accepted() {
     let site = site_with(&sections);
     site.run("migrate", 0).await;
     let gateway = site.serve().await;
-    Client::of(&gateway).onboard("acme", &application).await;
+    Client::for_gateway(&gateway)
+        .onboard("acme", &application)
+        .await;
     until("the queue records the control store", async || {
         let identity = std::fs::read(site.path().join("data/IDENTITY")).unwrap();
         String::from_utf8_lossy(&identity).contains("\"control\":\"")

@@ -48,7 +48,7 @@ struct Platform {
     site: SingleSite,
     gateway: Gateway,
     worker: Option<Worker>,
-    own: Application,
+    own_app: Application,
     other: Application,
     archive: Application,
     admin: Caller,
@@ -58,7 +58,7 @@ struct Platform {
 impl Platform {
     /// With a `database`, all stores are in PostgreSQL, and the worker is another process.
     async fn start(database: Option<&str>) -> Self {
-        let own = Application::start().await;
+        let own_app = Application::start().await;
         let other = Application::start().await;
         let archive = Application::start().await;
         let stores = database.map_or("[history]\n".into(), |url| {
@@ -85,17 +85,17 @@ impl Platform {
         } else {
             (site.serve().await, None)
         };
-        let client = Client::of(&gateway);
-        client.onboard("acme", &own).await;
+        let client = Client::for_gateway(&gateway);
+        client.onboard("acme", &own_app).await;
         client.onboard("acme-2", &other).await;
         let settings = json!({ "name": "portal", "role": "tenant", "tenant": "acme" });
         let token = client.expect("POST tokens", settings, 201).await;
-        site.finds("", &[]).await;
+        site.until_found("", &[]).await;
         Self {
             site,
             gateway,
             worker,
-            own,
+            own_app,
             other,
             archive,
             admin: Caller(client, ADMIN.into()),
@@ -106,7 +106,7 @@ impl Platform {
     /// `a1` is parked only at the global destination, and `p1` only at the tenants' own. The key of `h1` is a digest.
     async fn park_events(&self) {
         self.archive.mock.reject("/acme/orders a1", 422);
-        for (tenant, application) in [("acme", &self.own), ("acme-2", &self.other)] {
+        for (tenant, application) in [("acme", &self.own_app), ("acme-2", &self.other)] {
             for (id, key) in [("a1", "a"), ("p1", "p"), ("p2", "p"), ("h1", "é")] {
                 if ["p1", "h1"].contains(&id) {
                     application
@@ -121,7 +121,7 @@ impl Platform {
             .lists("parked", "/events/0/id", &["a1", "p1", "h1"])
             .await;
         self.site
-            .finds("--tenant acme-2 --state parked", &["p1", "h1"])
+            .until_found("--tenant acme-2 --state parked", &["p1", "h1"])
             .await;
     }
 
@@ -214,8 +214,8 @@ impl Platform {
         let skip =
             json!({ "action": "skip", "filter": { "key": "acme.orders.p" }, "reason": "obsolete" });
         tenant.post("parked", skip, 200).await;
-        self.own.receives(&["acme a1", "acme p2"]).await;
-        self.own.mock.recover();
+        self.own_app.receives(&["acme a1", "acme p2"]).await;
+        self.own_app.mock.recover();
         tenant
             .post(
                 "parked?dry_run=true",
@@ -226,7 +226,9 @@ impl Platform {
         tenant
             .post("parked", json!({ "action": "retry", "filter": {} }), 200)
             .await;
-        self.own.receives(&["acme a1", "acme p2", "acme h1"]).await;
+        self.own_app
+            .receives(&["acme a1", "acme p2", "acme h1"])
+            .await;
         admin.lists("parked", "/key", &["acme.orders.a"]).await;
         assert_eq!(admin.0.get("tenants/acme-2/parked").await, foreign);
         self.site.expect("parked audit", 0, "portal (token ").await;
@@ -248,7 +250,7 @@ impl Platform {
             tenant.get(&format!("replays/{id}")).await["counts"]["delivered"],
             2
         );
-        self.own
+        self.own_app
             .receives(&["acme a1", "acme p2", "acme h1", "acme p1", "acme p2"])
             .await;
         assert_eq!(self.archive.mock.calls(), archived);
@@ -262,7 +264,7 @@ impl Platform {
 
     async fn a_destination_is_tested_paused_and_resumed(&self) {
         let tenant = &self.tenant;
-        let calls = self.own.mock.calls();
+        let calls = self.own_app.mock.calls();
         assert_eq!(
             tenant.post("destinations/app/test", json!({}), 200).await["delivered"],
             true
@@ -288,10 +290,10 @@ impl Platform {
             tenant.get("destinations/app/status").await["backlog_events"] == 1
         })
         .await;
-        assert_eq!(self.own.mock.calls(), calls + 1);
+        assert_eq!(self.own_app.mock.calls(), calls + 1);
         tenant.post("destinations/app/resume", json!({}), 200).await;
         until("the event arrives", async || {
-            self.own.mock.calls() == calls + 2
+            self.own_app.mock.calls() == calls + 2
         })
         .await;
 
@@ -300,14 +302,14 @@ impl Platform {
             .0
             .create(
                 "acme/destinations/private",
-                json!({ "url": self.own.url.replace("127.0.0.1", "localhost") }),
+                json!({ "url": self.own_app.url.replace("127.0.0.1", "localhost") }),
             )
             .await;
         let result = tenant
             .post("destinations/private/test", json!({}), 200)
             .await;
         assert_eq!(
-            (&result["delivered"], self.own.mock.calls()),
+            (&result["delivered"], self.own_app.mock.calls()),
             (&json!(false), calls + 2),
             "{result}"
         );
@@ -345,7 +347,7 @@ async fn replays_for_a_paused_destination_do_not_keep_other_jobs_from_running() 
     for tenant in ["acme", "acme-2"] {
         send(gateway, tenant, "a1").await;
     }
-    site.finds("--state delivered", &["a1", "a1"]).await;
+    site.until_found("--state delivered", &["a1", "a1"]).await;
     admin.post("destinations/app/pause", json!({}), 200).await;
     let replay = json!({ "filter": {}, "to": "app" });
     for _ in 0..16 {
@@ -363,7 +365,7 @@ async fn replays_for_a_paused_destination_do_not_keep_other_jobs_from_running() 
 async fn an_operation_without_its_store_names_the_missing_setting() {
     let site = site_with("destinations = false\n");
     let gateway = site.serve().await;
-    let client = Client::of(&gateway);
+    let client = Client::for_gateway(&gateway);
     client.create("acme", json!({})).await;
     for (path, hint) in [("events", "[history]"), ("parked", "`parking.database`")] {
         let error = client
@@ -376,10 +378,13 @@ async fn an_operation_without_its_store_names_the_missing_setting() {
 #[tokio::test]
 async fn the_pause_of_a_deleted_destination_is_removed() {
     let Platform {
-        site, admin, own, ..
+        site,
+        admin,
+        own_app,
+        ..
     } = &Platform::start(None).await;
     let path = "PUT tenants/acme/destinations/old";
-    admin.0.expect(path, destination(own), 201).await;
+    admin.0.expect(path, destination(own_app), 201).await;
     for name in ["app", "old"] {
         admin
             .post(&format!("destinations/{name}/pause"), json!({}), 200)
@@ -391,7 +396,7 @@ async fn the_pause_of_a_deleted_destination_is_removed() {
         .await;
     site.logs("the pause of a deleted destination has been removed")
         .await;
-    admin.0.expect(path, destination(own), 201).await;
+    admin.0.expect(path, destination(own_app), 201).await;
     assert_eq!(admin.get("destinations/old/status").await["paused"], false);
     assert_eq!(admin.get("destinations/app/status").await["paused"], true);
     assert_eq!(site.run("health --live", 0).await, "live\n");
@@ -404,11 +409,11 @@ async fn a_tenant_token_sees_no_reference_that_a_worker_cannot_read() {
         gateway,
         admin,
         tenant,
-        own,
+        own_app,
         ..
     } = &Platform::start(None).await;
     site.write("hush.key", "a key of the operator");
-    let mut settings = destination(own);
+    let mut settings = destination(own_app);
     settings["secret_headers"] = json!({ "x-key": { "reference": "file:hush.key" } });
     admin
         .0
@@ -444,13 +449,13 @@ async fn a_tenant_token_sees_no_reference_that_a_worker_cannot_read() {
 async fn the_parked_keys_of_other_tenants_do_not_show_in_the_pages() {
     let Platform {
         gateway,
-        own,
+        own_app,
         other,
         admin,
         tenant,
         ..
     } = &Platform::start(None).await;
-    for (name, application, keys) in [("acme-2", other, 250), ("acme", own, 5)] {
+    for (name, application, keys) in [("acme-2", other, 250), ("acme", own_app, 5)] {
         application.mock.reject_if(|_| Some("rejected"));
         // These keys become digests, which all tenants share one range for.
         for key in (0..keys).map(|n| format!("é{n}")) {
@@ -483,7 +488,7 @@ async fn a_tenant_token_can_retry_but_not_remove_the_events_of_its_pause() {
     let site = site_with("");
     let application = Application::start().await;
     let gateway = site.serve().await;
-    let client = Client::of(&gateway);
+    let client = Client::for_gateway(&gateway);
     client.onboard("acme", &application).await;
     let settings = json!({ "name": "portal", "role": "tenant", "tenant": "acme" });
     let token = client.expect("POST tokens", settings, 201).await;

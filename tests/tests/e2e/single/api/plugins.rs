@@ -37,7 +37,7 @@ async fn a_plugin_is_uploaded_once_served_everywhere_and_rolled_back() {
     let server = Postgres::start("", &[]).unwrap();
     let sites = [(); 2].map(|()| site_with(&shared(&server.url("postgres"))));
     let gateways = [sites[0].serve().await, sites[1].serve().await];
-    let [first, second] = [0, 1].map(|index| Client::of(&gateways[index]));
+    let [first, second] = [0, 1].map(|index| Client::for_gateway(&gateways[index]));
     first.onboard("acme", &application).await;
     let good = preset("1", "X-Orders-Signature", &[]);
 
@@ -94,7 +94,7 @@ async fn a_plugin_is_uploaded_once_served_everywhere_and_rolled_back() {
 async fn a_file_that_cannot_be_used_is_rejected_with_the_cause() {
     let site = site_with("");
     let gateway = site.serve().await;
-    let client = Client::of(&gateway);
+    let client = Client::for_gateway(&gateway);
     let good = preset("1", "X-Orders-Signature", &[]);
     for (name, content, cause) in [
         ("hmax", b"\0asm\x01\0\0\0".to_vec(), "module"),

@@ -44,7 +44,7 @@ async fn a_tenant_previews_only_its_own_events_routes_and_destinations() {
     let application = Application::start().await;
     let site = site_with(&format!("[history]\n{}", global(&application)));
     let gateway = site.serve().await;
-    let client = Client::of(&gateway);
+    let client = Client::for_gateway(&gateway);
     client.onboard("acme", &application).await;
     client.create("other", json!({})).await;
     send(&gateway, "acme", "a1").await;

@@ -52,7 +52,7 @@ async fn generated_requests_get_no_server_error_and_no_response_outside_the_sche
     let application = Application::start().await;
     let site = site_with(&format!("[history]\n{}", global(&application)));
     let gateway = site.serve().await;
-    site.finds("", &[]).await;
+    site.until_found("", &[]).await;
     run_script(
         &site,
         &gateway,

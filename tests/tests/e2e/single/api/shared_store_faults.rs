@@ -123,7 +123,7 @@ impl Installation {
 
     async fn restore(&self, schema: &str) {
         self.database
-            .ask(&format!("DROP SCHEMA IF EXISTS {schema} CASCADE"))
+            .query(&format!("DROP SCHEMA IF EXISTS {schema} CASCADE"))
             .await;
         self.postgres("pg_restore", &["--single-transaction", "dump"])
             .await;
@@ -133,11 +133,11 @@ impl Installation {
 #[tokio::test]
 async fn each_fault_of_a_parking_schema_has_a_remedy() {
     const DROP: &str = "DROP SCHEMA hookgate CASCADE";
-    let own = Installation::new(IN_POSTGRES).await;
-    own.first_start().await.kill().await.unwrap();
-    own.dump("hookgate").await;
-    own.serve().await.kill().await.unwrap();
-    assert!(!own.site.log().contains(OLDER));
+    let installation = Installation::new(IN_POSTGRES).await;
+    installation.first_start().await.kill().await.unwrap();
+    installation.dump("hookgate").await;
+    installation.serve().await.kill().await.unwrap();
+    assert!(!installation.site.log().contains(OLDER));
     for (fault, cause) in [
         (
             "UPDATE hookgate.backlog_settings SET value = 'other' WHERE name = 'identity:id'",
@@ -146,32 +146,37 @@ async fn each_fault_of_a_parking_schema_has_a_remedy() {
         ("TRUNCATE hookgate.backlog_settings", LOST),
         (DROP, LOST),
     ] {
-        own.database.ask(fault).await;
-        own.rejects_parking(cause).await;
+        installation.database.query(fault).await;
+        installation.rejects_parking(cause).await;
     }
-    own.restore("hookgate").await;
-    let gateway = own.serve().await;
-    own.site.logs(OLDER).await;
+    installation.restore("hookgate").await;
+    let gateway = installation.serve().await;
+    installation.site.logs(OLDER).await;
     gateway.kill().await.unwrap();
 
-    own.database.ask(DROP).await;
-    own.run("stores accept-loss parking", 0).await;
-    own.delivers(&own.first_start().await).await;
+    installation.database.query(DROP).await;
+    installation.run("stores accept-loss parking", 0).await;
+    installation
+        .delivers(&installation.first_start().await)
+        .await;
 }
 
 #[tokio::test]
 async fn a_running_worker_reports_a_lost_parking_store_until_it_is_restored() {
-    let own = Installation::new(IN_POSTGRES).await;
-    own.first_start().await.kill().await.unwrap();
-    let gateway = own.serve().await;
-    own.delivers(&gateway).await;
+    let installation = Installation::new(IN_POSTGRES).await;
+    installation.first_start().await.kill().await.unwrap();
+    let gateway = installation.serve().await;
+    installation.delivers(&gateway).await;
     let gauge_is = async |value| gateway.metric("worker_parking_lost").await.unwrap() == value;
-    own.dump("hookgate").await;
-    own.database.ask("DROP SCHEMA hookgate CASCADE").await;
+    installation.dump("hookgate").await;
+    installation
+        .database
+        .query("DROP SCHEMA hookgate CASCADE")
+        .await;
     until_within(2 * DEADLINE, "the loss is noticed", || gauge_is(1)).await;
     let (_, readiness) = hookgate_tests::admin::get(gateway.admin, "/readyz").await;
     assert_contains(&readiness, "accept-loss parking");
-    own.restore("hookgate").await;
+    installation.restore("hookgate").await;
     until_within(2 * DEADLINE, "the restore is noticed", || gauge_is(0)).await;
 }
 
@@ -180,8 +185,8 @@ async fn each_fault_of_a_parking_table_has_a_remedy() {
     let endpoint = emulator().endpoint();
     let sections =
         format!("[parking]\ntable = 'parking'\nregion = 'eu-central-1'\nendpoint = '{endpoint}'\n");
-    let own = Installation::new(&sections).await;
-    let client = create_table(&endpoint, &own.remote.account).await;
+    let installation = Installation::new(&sections).await;
+    let client = create_table(&endpoint, &installation.remote.account).await;
     let put = |item| {
         Box::pin(
             client
@@ -191,7 +196,7 @@ async fn each_fault_of_a_parking_table_has_a_remedy() {
                 .send(),
         )
     };
-    own.first_start().await.kill().await.unwrap();
+    installation.first_start().await.kill().await.unwrap();
     let older = Box::pin(client.scan().table_name("parking").send())
         .await
         .unwrap();
@@ -199,13 +204,13 @@ async fn each_fault_of_a_parking_table_has_a_remedy() {
     Box::pin(client.delete_table().table_name("parking").send())
         .await
         .unwrap();
-    own.rejects_parking(LOST).await;
-    create_table(&endpoint, &own.remote.account).await;
-    own.rejects_parking(LOST).await;
+    installation.rejects_parking(LOST).await;
+    create_table(&endpoint, &installation.remote.account).await;
+    installation.rejects_parking(LOST).await;
     for item in older.items() {
         put(item.clone()).await.unwrap();
     }
-    own.serve().await.kill().await.unwrap();
+    installation.serve().await.kill().await.unwrap();
 
     let foreign = [
         ("pk", "settings"),
@@ -214,19 +219,24 @@ async fn each_fault_of_a_parking_table_has_a_remedy() {
     ];
     let foreign = foreign.map(|(name, text)| (name.to_owned(), AttributeValue::S(text.into())));
     put(HashMap::from(foreign)).await.unwrap();
-    own.rejects_parking(FOREIGN).await;
-    own.run("stores accept-loss parking", 0).await;
-    own.delivers(&own.adopt().await).await;
+    installation.rejects_parking(FOREIGN).await;
+    installation.run("stores accept-loss parking", 0).await;
+    installation.delivers(&installation.adopt().await).await;
 }
 
 #[tokio::test]
 async fn each_fault_of_a_control_schema_has_a_remedy() {
-    let own = Installation::new(IN_POSTGRES).await;
-    let gateway = own.first_start().await;
-    Client::of(&gateway).create("acme", json!({})).await;
-    own.dump("hookgate_control").await;
-    Client::of(&gateway).create("later", json!({})).await;
-    own.has_row("hookgate.backlog_settings WHERE name = 'identity:control'")
+    let installation = Installation::new(IN_POSTGRES).await;
+    let gateway = installation.first_start().await;
+    Client::for_gateway(&gateway)
+        .create("acme", json!({}))
+        .await;
+    installation.dump("hookgate_control").await;
+    Client::for_gateway(&gateway)
+        .create("later", json!({}))
+        .await;
+    installation
+        .has_row("hookgate.backlog_settings WHERE name = 'identity:control'")
         .await;
     gateway.kill().await.unwrap();
     for (fault, cause) in [
@@ -240,49 +250,52 @@ async fn each_fault_of_a_control_schema_has_a_remedy() {
         ),
         ("DROP SCHEMA hookgate_control CASCADE", LOST),
     ] {
-        own.database.ask(fault).await;
-        let gateway = own.serve().await;
-        own.site.logs(cause).await;
-        own.site.logs("`pg_restore`").await;
+        installation.database.query(fault).await;
+        let gateway = installation.serve().await;
+        installation.site.logs(cause).await;
+        installation.site.logs("`pg_restore`").await;
         assert_eq!(status(&gateway, "nobody/orders", SECRET, "a").await, 503);
         gateway.kill().await.unwrap();
     }
-    own.restore("hookgate_control").await;
-    let gateway = own.serve().await;
+    installation.restore("hookgate_control").await;
+    let gateway = installation.serve().await;
     for (line, code) in [("GET tenants/acme", 200), ("GET tenants/later", 404)] {
-        Client::of(&gateway).expect(line, json!({}), code).await;
+        Client::for_gateway(&gateway)
+            .expect(line, json!({}), code)
+            .await;
     }
 }
 
 #[tokio::test]
 async fn each_loss_of_a_history_schema_is_reported() {
     const REPORT: &str = "earlier events cannot be searched";
-    let own = Installation::new(IN_POSTGRES).await;
-    let mut gateway = own.first_start().await;
-    own.has_row("hookgate.backlog_settings WHERE name LIKE 'identity:marker:%'")
+    let installation = Installation::new(IN_POSTGRES).await;
+    let mut gateway = installation.first_start().await;
+    installation
+        .has_row("hookgate.backlog_settings WHERE name LIKE 'identity:marker:%'")
         .await;
-    own.dump("hookgate_history").await;
+    installation.dump("hookgate_history").await;
     for fault in [
         "UPDATE hookgate_history.schema_versions SET version = -1 WHERE version < 0",
         "DELETE FROM hookgate_history.schema_versions WHERE version < 0",
         "DROP SCHEMA hookgate_history CASCADE",
     ] {
         gateway.kill().await.unwrap();
-        own.database.ask(fault).await;
-        gateway = own.serve().await;
-        own.site.logs(REPORT).await;
+        installation.database.query(fault).await;
+        gateway = installation.serve().await;
+        installation.site.logs(REPORT).await;
     }
     gateway.kill().await.unwrap();
-    own.restore("hookgate_history").await;
-    own.delivers(&own.serve().await).await;
-    assert!(!own.site.log().contains(REPORT));
+    installation.restore("hookgate_history").await;
+    installation.delivers(&installation.serve().await).await;
+    assert!(!installation.site.log().contains(REPORT));
 }
 
 #[tokio::test]
 async fn a_lost_directory_is_reported_beside_sqs() {
-    let own = Installation::new("[history]\n").await;
-    own.serve().await.kill().await.unwrap();
-    std::fs::remove_dir_all(own.site.path().join("history")).unwrap();
-    let _gateway = own.serve().await;
-    own.site.logs(&format!("history {LOST}")).await;
+    let installation = Installation::new("[history]\n").await;
+    installation.serve().await.kill().await.unwrap();
+    std::fs::remove_dir_all(installation.site.path().join("history")).unwrap();
+    let _gateway = installation.serve().await;
+    installation.site.logs(&format!("history {LOST}")).await;
 }

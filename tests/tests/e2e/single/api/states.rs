@@ -4,13 +4,13 @@ use super::*;
 
 #[tokio::test]
 async fn the_events_of_a_paused_or_disabled_tenant_wait_and_delay_nobody_else() {
-    let own = Application::start().await;
+    let own_app = Application::start().await;
     let other = Application::start().await;
     let archive = Application::start().await;
     let site = site_with(&global(&archive));
     let gateway = site.serve().await;
-    let client = Client::of(&gateway);
-    client.onboard("acme", &own).await;
+    let client = Client::for_gateway(&gateway);
+    client.onboard("acme", &own_app).await;
     client.onboard("other", &other).await;
     client.set_state("acme", "paused").await;
     for id in ["a1", "a2"] {
@@ -25,10 +25,12 @@ async fn the_events_of_a_paused_or_disabled_tenant_wait_and_delay_nobody_else() 
     send(&gateway, "other", "b1").await;
     other.receives(&["other b1"]).await;
     archive.receives(&["other b1"]).await;
-    assert_eq!(own.mock.calls(), 0);
-    Client::of(&gateway).set_state("acme", "active").await;
+    assert_eq!(own_app.mock.calls(), 0);
+    Client::for_gateway(&gateway)
+        .set_state("acme", "active")
+        .await;
     send(&gateway, "acme", "a4").await;
-    own.receives(&["acme a1", "acme a2", "acme a4"]).await;
+    own_app.receives(&["acme a1", "acme a2", "acme a4"]).await;
     archive
         .receives(&["other b1", "acme a1", "acme a2", "acme a4"])
         .await;
@@ -40,7 +42,7 @@ async fn deleting_a_tenant_removes_its_parked_events_backlog_and_history_and_not
     let archive = Application::start().await;
     let site = site_with(&format!("[history]\n{}", global(&archive)));
     let gateway = site.serve().await;
-    let client = Client::of(&gateway);
+    let client = Client::for_gateway(&gateway);
     for tenant in ["acme", "acme-2"] {
         application
             .mock
@@ -54,7 +56,7 @@ async fn deleting_a_tenant_removes_its_parked_events_backlog_and_history_and_not
     gateway.until_dequeued().await;
     site.run("destinations pause acme/app", 0).await;
     site.expect("parked list", 0, "acme.orders.p").await;
-    site.finds("--tenant acme", &["p1", "w1"]).await;
+    site.until_found("--tenant acme", &["p1", "w1"]).await;
 
     assert_eq!(
         client.expect("DELETE tenants/acme", json!({}), 202).await["state"],
@@ -70,8 +72,8 @@ async fn deleting_a_tenant_removes_its_parked_events_backlog_and_history_and_not
         parked.contains("acme-2.orders.p") && !parked.contains("acme.orders")
     })
     .await;
-    site.finds("--tenant acme-2", &["p1"]).await;
-    site.finds("--tenant acme", &[]).await;
+    site.until_found("--tenant acme-2", &["p1"]).await;
+    site.until_found("--tenant acme", &[]).await;
     assert_eq!(
         gateway.page("/destinations").await,
         "acme-2/app  active\narchive  active\n"
@@ -89,10 +91,12 @@ async fn the_queued_events_of_a_deleted_tenant_are_discarded() {
     command.args(["serve", "--role", "gateway"]);
     let gateway = Gateway::launch(command, site.path()).await;
     for tenant in ["acme", "other"] {
-        Client::of(&gateway).onboard(tenant, &application).await;
+        Client::for_gateway(&gateway)
+            .onboard(tenant, &application)
+            .await;
         send(&gateway, tenant, "a1").await;
     }
-    Client::of(&gateway)
+    Client::for_gateway(&gateway)
         .expect("DELETE tenants/acme", json!({}), 202)
         .await;
     gateway.kill().await.unwrap();
@@ -112,7 +116,7 @@ async fn the_time_of_a_pause_does_not_count_for_max_age() {
     site.head += "max_age = '20s'\n";
     site.configure(API);
     let gateway = site.serve().await;
-    let client = Client::of(&gateway);
+    let client = Client::for_gateway(&gateway);
     application.mock.reject("/acme/orders a1", 503);
     client.onboard("acme", &application).await;
     send(&gateway, "acme", "a1").await;

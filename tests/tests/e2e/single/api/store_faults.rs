@@ -89,7 +89,7 @@ async fn prepare() -> SingleSite {
     let site = site_with(SECTIONS);
     for (id, tenant) in [("a1", "acme"), ("a2", "later")] {
         let gateway = site.serve().await;
-        let client = Client::of(&gateway);
+        let client = Client::for_gateway(&gateway);
         client.create(tenant, json!({ "state": "paused" })).await;
         client
             .create(&format!("{tenant}/sources/orders"), orders())
@@ -150,7 +150,7 @@ fn damage(directory: &Path, store: &str, fault: Fault) {
 
 /// Defines the tenant, whether or not it exists, and lets its events continue to the application.
 async fn resume(gateway: &Gateway, application: &Application) {
-    let client = Client::of(gateway);
+    let client = Client::for_gateway(gateway);
     if client.get("tenants").await["items"] == json!([]) {
         client.create("acme", json!({ "state": "paused" })).await;
         client.create("acme/sources/orders", orders()).await;
@@ -232,7 +232,7 @@ async fn run_row(site: &SingleSite, own: &Path, foreign: &Path, row: FaultRow) {
     }
     resume(&gateway, &application).await;
     let retry = json!({ "action": "retry", "filter": {} });
-    Client::of(&gateway)
+    Client::for_gateway(&gateway)
         .expect("POST tenants/acme/parked", retry, 200)
         .await;
     send_order(&gateway, "a5").await;

@@ -37,7 +37,7 @@ async fn a_tenant_is_warned_and_notified_of_unrouted_types_and_repairs_their_key
         global(&operator)
     ));
     let gateway = site.serve().await;
-    let client = Client::of(&gateway);
+    let client = Client::for_gateway(&gateway);
     onboard(client, &application, &alerts).await;
     let token = json!({ "name": "acme", "role": "tenant", "tenant": "acme" });
     let token = client.expect("POST tokens", token, 201).await;
@@ -107,7 +107,7 @@ async fn a_tenant_is_warned_and_notified_of_unrouted_types_and_repairs_their_key
 async fn the_api_rejects_a_filter_that_always_fails_and_warns_of_a_constant_one() {
     let site = site_with("");
     let gateway = site.serve().await;
-    let client = Client::of(&gateway);
+    let client = Client::for_gateway(&gateway);
     client.onboard("acme", &Application::start().await).await;
     for (filter, status, message) in [
         ("body.note.startswith()", 422, "fails for every event"),

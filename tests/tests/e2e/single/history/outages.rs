@@ -14,7 +14,7 @@ async fn survives(
     site.configure(&(application.tenant("acme", "") + history));
     let gateway = site.serve().await;
     send(&gateway, "acme", "a1").await;
-    site.finds("--state delivered", &["a1"]).await;
+    site.until_found("--state delivered", &["a1"]).await;
 
     interrupt().await;
     for id in ["a2", "a3"] {
@@ -27,7 +27,8 @@ async fn survives(
     gateway.assert_metric("hookgate_history_behind", 1).await;
 
     repair().await;
-    site.finds("--state delivered", &["a1", "a2", "a3"]).await;
+    site.until_found("--state delivered", &["a1", "a2", "a3"])
+        .await;
     recovers_with_a_gap(&site, &gateway).await;
     site.expect(
         "history replay --all",
@@ -59,7 +60,7 @@ async fn events_are_delivered_while_sqlite_is_locked() {
 #[tokio::test]
 async fn events_are_delivered_while_postgres_is_locked() {
     let database = Postgres::shared().database().await.unwrap();
-    let run = async |sql| drop(database.ask(sql).await);
+    let run = async |sql| drop(database.query(sql).await);
     let lock = async || run("BEGIN; LOCK TABLE hookgate_history.partitions").await;
     survives(
         &in_postgres(&database.url),

@@ -76,9 +76,9 @@ const TRUST: &str = "certificate_authorities = 'trusted.pem'\n";
 async fn a_trusted_certificate_must_still_be_current_and_name_the_host() {
     let trial = DestinationTest::new();
     let application = MockServer::with_status(200).await.unwrap();
-    let own = |name, year| Identity::new(name, year, None);
-    let authority = own("authority", 2999);
-    let other = own("127.0.0.1", 2999);
+    let self_signed = |name, year| Identity::new(name, year, None);
+    let authority = self_signed("authority", 2999);
+    let other = self_signed("127.0.0.1", 2999);
     let issued = |year| Identity::new("127.0.0.1", year, Some(&authority));
     for (server, trusted, code, expected) in [
         (issued(2999), Some(&authority), 0, "ok"),
@@ -86,10 +86,20 @@ async fn a_trusted_certificate_must_still_be_current_and_name_the_host() {
         (issued(2999), Some(&other), 1, "TLS failed"),
         (issued(2001), Some(&authority), 1, "expired"),
         (issued(2001), None, 1, "expired"),
-        (own("127.0.0.1", 2999), None, 0, "ok"),
-        (own("127.0.0.1", 2999), Some(&other), 1, "TLS failed"),
-        (own("127.0.0.1", 2001), None, 1, "expired"),
-        (own("other.test", 2999), None, 1, "not valid for name"),
+        (self_signed("127.0.0.1", 2999), None, 0, "ok"),
+        (
+            self_signed("127.0.0.1", 2999),
+            Some(&other),
+            1,
+            "TLS failed",
+        ),
+        (self_signed("127.0.0.1", 2001), None, 1, "expired"),
+        (
+            self_signed("other.test", 2999),
+            None,
+            1,
+            "not valid for name",
+        ),
     ] {
         let pem = trusted.unwrap_or(&server).certificate.pem();
         trial.site.write(

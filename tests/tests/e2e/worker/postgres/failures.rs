@@ -30,7 +30,7 @@ impl Shop {
     /// Asserts that both payments are credited exactly once.
     async fn assert_recovers(&self) {
         self.until_drained().await;
-        assert_eq!(self.sql.ask(TOTALS).await, "2|200");
+        assert_eq!(self.sql.query(TOTALS).await, "2|200");
         self.expect_nothing_parked().await;
     }
 
@@ -49,14 +49,14 @@ async fn events_wait_while_the_schema_is_too_old_or_too_new() {
     shop.expect_to_wait(old).await.terminate().await.unwrap();
     shop.migrate().await;
     shop.sql
-        .ask("INSERT INTO hookgate.schema_versions VALUES (5, 5)")
+        .query("INSERT INTO hookgate.schema_versions VALUES (5, 5)")
         .await;
     let _worker = shop.worker("").await;
     shop.logs("is at version 5, which needs a worker that supports version 5")
         .await;
-    assert_eq!(shop.sql.ask(TOTALS).await, "0|0");
+    assert_eq!(shop.sql.query(TOTALS).await, "0|0");
     shop.sql
-        .ask("DELETE FROM hookgate.schema_versions WHERE version = 5")
+        .query("DELETE FROM hookgate.schema_versions WHERE version = 5")
         .await;
     shop.assert_recovers().await;
 }
@@ -65,15 +65,15 @@ async fn events_wait_while_the_schema_is_too_old_or_too_new() {
 async fn events_wait_while_a_right_or_the_function_is_missing() {
     let shop = Shop::new().await;
     let role = &shop.sql.name;
-    shop.sql.ask(&format!("CREATE ROLE {role} LOGIN")).await;
+    shop.sql.query(&format!("CREATE ROLE {role} LOGIN")).await;
     shop.edit("postgres@", &format!("{role}@"));
     shop.assert_check_fails("permission denied for schema hookgate")
         .await;
     let grants = documented("GRANT").replace("worker", role);
-    shop.sql.ask(&grants.replace("DELETE", "SELECT")).await;
+    shop.sql.query(&grants.replace("DELETE", "SELECT")).await;
     shop.assert_check_fails("lacks DELETE on processed_events")
         .await;
-    shop.sql.ask(&grants).await;
+    shop.sql.query(&grants).await;
     shop.edit("\"credit\"", "\"count\"");
     shop.assert_check_fails(r#"there is no function "public"."count""#)
         .await;
@@ -82,9 +82,9 @@ async fn events_wait_while_a_right_or_the_function_is_missing() {
     let _worker = shop
         .expect_to_wait("permission denied for table wallets")
         .await;
-    assert_eq!(shop.sql.ask(TOTALS).await, "0|0");
+    assert_eq!(shop.sql.query(TOTALS).await, "0|0");
     shop.sql
-        .ask(&format!("GRANT ALL ON wallets TO {role}"))
+        .query(&format!("GRANT ALL ON wallets TO {role}"))
         .await;
     shop.assert_recovers().await;
 }
@@ -93,7 +93,7 @@ async fn events_wait_while_a_right_or_the_function_is_missing() {
 async fn events_wait_while_the_primary_is_read_only() {
     let server = Postgres::start("", &[]).unwrap();
     let shop = Shop::at(&server, QueueSite::start("").await).await;
-    shop.sql.ask("INSERT INTO hookgate.processed_events VALUES ('old', 'wallets', now() - interval '1 year')").await;
+    shop.sql.query("INSERT INTO hookgate.processed_events VALUES ('old', 'wallets', now() - interval '1 year')").await;
     let worker = shop.worker("").await;
     // The pruning at startup closes the pool's connections, and this test needs one that stays open.
     shop.logs("processed events were pruned").await;
@@ -101,18 +101,18 @@ async fn events_wait_while_the_primary_is_read_only() {
     shop.until_drained().await;
     let read_only = async |value: &str| {
         shop.sql
-            .ask(&format!(
+            .query(&format!(
                 "ALTER SYSTEM SET default_transaction_read_only = {value}"
             ))
             .await;
-        shop.sql.ask("SELECT pg_reload_conf()").await;
+        shop.sql.query("SELECT pg_reload_conf()").await;
         until(value, || async {
-            shop.sql.ask("SHOW transaction_read_only").await == value
+            shop.sql.query("SHOW transaction_read_only").await == value
         })
         .await;
     };
     shop.sql
-        .ask("TRUNCATE wallets, hookgate.processed_events")
+        .query("TRUNCATE wallets, hookgate.processed_events")
         .await;
     read_only("on").await;
     shop.assert_check_fails("hint: use the primary's host in the URL")
@@ -139,19 +139,19 @@ async fn events_wait_while_the_disk_is_full() {
     shop.edit("\"credit\"", "\"credit\"\ninbox = true");
     let inbox = shop
         .sql
-        .ask("SELECT pg_relation_filepath('hookgate.webhook_events')")
+        .query("SELECT pg_relation_filepath('hookgate.webhook_events')")
         .await;
     let file = server.data().join(inbox);
-    let aside = server.data().join("aside");
-    shop.sql.ask("CHECKPOINT").await;
-    std::fs::rename(&file, &aside).unwrap();
+    let moved_file = server.data().join("aside");
+    shop.sql.query("CHECKPOINT").await;
+    std::fs::rename(&file, &moved_file).unwrap();
     std::os::unix::fs::symlink("/dev/full", &file).unwrap();
     let _worker = shop
         .expect_to_wait("No space left on device (SQLSTATE 53100)")
         .await;
     shop.logs("free up space on the database's disk").await;
-    assert_eq!(shop.sql.ask(TOTALS).await, "0|0");
-    std::fs::rename(&aside, &file).unwrap();
+    assert_eq!(shop.sql.query(TOTALS).await, "0|0");
+    std::fs::rename(&moved_file, &file).unwrap();
     shop.assert_recovers().await;
 }
 
@@ -160,14 +160,14 @@ async fn a_serialization_failure_is_tried_again_and_opens_no_circuit() {
     let shop = Shop::new().await;
     let serializable = "SET default_transaction_isolation = 'serializable'";
     shop.sql
-        .ask(&format!("ALTER DATABASE {} {serializable}", shop.sql.name))
+        .query(&format!("ALTER DATABASE {} {serializable}", shop.sql.name))
         .await;
     shop.edit(
         "breaker_rest = \"50ms\"",
         "breaker_rest = '1h'\nbreaker_failures = 1",
     );
     shop.sql
-        .ask("BEGIN; INSERT INTO wallets VALUES ('a', 1)")
+        .query("BEGIN; INSERT INTO wallets VALUES ('a', 1)")
         .await;
     shop.pay(&["a0"]).await;
     let mut command = worker::command(shop.path());
@@ -177,12 +177,12 @@ async fn a_serialization_failure_is_tried_again_and_opens_no_circuit() {
     let worker = Worker::spawn(command, shop.path()).await.unwrap();
     let waits = "SELECT count(*) FROM pg_locks WHERE NOT granted AND pg_backend_pid() = ANY (pg_blocking_pids(pid))";
     until("it waits for the row", || async {
-        shop.sql.ask(waits).await == "1"
+        shop.sql.query(waits).await == "1"
     })
     .await;
-    shop.sql.ask("COMMIT").await;
+    shop.sql.query("COMMIT").await;
     shop.until_drained().await;
-    assert_eq!(shop.sql.ask(TOTALS).await, "1|101");
+    assert_eq!(shop.sql.query(TOTALS).await, "1|101");
     shop.logs("could not serialize access").await;
     let metrics = worker.page("/metrics").await;
     assert_contains(&metrics, "result=\"conflict\"} 1\n");
@@ -197,7 +197,7 @@ async fn a_function_that_raises_parks_its_key_at_once_and_a_replay_credits_it() 
     shop.pay(&["a0", "a1", "b0"]).await;
     let _worker = shop.worker("").await;
     shop.until_drained().await;
-    assert_eq!(shop.sql.ask(TOTALS).await, "1|100");
+    assert_eq!(shop.sql.query(TOTALS).await, "1|100");
     let shown = run_cli(shop.path(), "parked show", 0).await;
     for expected in [
         "2 events",
@@ -207,13 +207,13 @@ async fn a_function_that_raises_parks_its_key_at_once_and_a_replay_credits_it() 
         assert!(shown.contains(expected), "{expected}: {shown}");
     }
     assert_eq!(shop.log().matches("an attempt failed").count(), 1);
-    shop.sql.ask("DROP TRIGGER trouble ON wallets").await;
+    shop.sql.query("DROP TRIGGER trouble ON wallets").await;
     shop.json("replay --all").await;
-    assert_eq!(shop.sql.ask(TOTALS).await, "3|300");
+    assert_eq!(shop.sql.query(TOTALS).await, "3|300");
 }
 
 #[tokio::test]
-async fn a_failover_in_the_middle_loses_and_doubles_nothing() {
+async fn a_failover_in_the_middle_loses_and_duplicates_nothing() {
     let primary = Postgres::start("", &[]).unwrap();
     let shop = Shop::at(&primary, QueueSite::start("").await).await;
     // The transaction of each wallet's 26th payment makes its write and then stays open until the primary stops.
@@ -224,12 +224,12 @@ async fn a_failover_in_the_middle_loses_and_doubles_nothing() {
     shop.trigger(&hang).await;
     let standby = primary.standby().unwrap();
     shop.sql
-        .ask("ALTER SYSTEM SET synchronous_standby_names = '*'")
+        .query("ALTER SYSTEM SET synchronous_standby_names = '*'")
         .await;
-    shop.sql.ask("SELECT pg_reload_conf()").await;
+    shop.sql.query("SELECT pg_reload_conf()").await;
     let state = "SELECT sync_state FROM pg_stat_replication";
     until("it is synchronous", || async {
-        shop.sql.ask(state).await == "sync"
+        shop.sql.query(state).await == "sync"
     })
     .await;
     shop.edit(
@@ -249,14 +249,14 @@ async fn a_failover_in_the_middle_loses_and_doubles_nothing() {
     let _worker = shop.worker("").await;
     let hanging = "SELECT count(*) > 0 FROM pg_stat_activity WHERE wait_event = 'PgSleep'";
     until("a transaction hangs", || async {
-        shop.sql.ask(hanging).await == "t"
+        shop.sql.query(hanging).await == "t"
     })
     .await;
     primary.crash().unwrap();
     shop.logs("does not allow writes").await;
     let sql = standby.connect(&shop.sql.name).await.unwrap();
-    assert_eq!(sql.ask("SELECT pg_promote()").await, "t");
+    assert_eq!(sql.query("SELECT pg_promote()").await, "t");
     shop.until_drained().await;
     shop.expect_nothing_parked().await;
-    assert_eq!(sql.ask(TOTALS).await, "200|20000");
+    assert_eq!(sql.query(TOTALS).await, "200|20000");
 }

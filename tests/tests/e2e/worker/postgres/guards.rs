@@ -29,9 +29,9 @@ impl Shop {
     }
 
     /// Creates a shop that calls `function`, which the guide's SQL block that starts with `beginning` defines.
-    async fn calling(function: &str, beginning: &str) -> Self {
+    async fn with_function(function: &str, beginning: &str) -> Self {
         let shop = Self::new().await;
-        shop.sql.ask(documented(beginning)).await;
+        shop.sql.query(documented(beginning)).await;
         shop.edit("credit", function);
         shop
     }
@@ -54,13 +54,13 @@ async fn unordered_events_are_applied_in_the_providers_order() {
     shop.until_query(TOTALS, "96|1200").await;
     let misplaced = "SELECT count(*) FILTER (WHERE (context->>'sequence')::int <> place) FROM (
         SELECT context, row_number() OVER (PARTITION BY key ORDER BY position) place FROM hookgate.webhook_events) events";
-    assert_eq!(shop.sql.ask(misplaced).await, "0");
+    assert_eq!(shop.sql.query(misplaced).await, "0");
     shop.until_query("SELECT count(*) FROM hookgate.parked_keys", "0")
         .await;
 }
 
 #[tokio::test]
-async fn a_predecessor_releases_its_key_also_over_a_kill_right_after_it_was_parked() {
+async fn a_predecessor_releases_its_key_despite_a_kill_right_after_parking() {
     let shop = Shop::numbered().await;
     // Set the retry delay to an hour, to show that an early event is applied as soon as its predecessor arrives.
     shop.edit("\"10ms\"", "'1h'");
@@ -74,7 +74,7 @@ async fn a_predecessor_releases_its_key_also_over_a_kill_right_after_it_was_park
 }
 
 #[tokio::test]
-async fn a_gap_and_a_sequence_that_was_had_stay_parked_until_the_operator_decides() {
+async fn a_gap_and_a_repeated_sequence_number_stay_parked_until_the_operator_decides() {
     let shop = Shop::numbered().await;
     let _worker = shop.worker("").await;
     shop.number("a", &[1, 42, 43]).await;
@@ -83,23 +83,23 @@ async fn a_gap_and_a_sequence_that_was_had_stay_parked_until_the_operator_decide
     let gap = "the event is out of order: its sequence is 42, and the key goes on with 2";
     assert_contains(&shown, gap);
     assert_contains(&shown, "set the key to 41");
-    assert_eq!(shop.sql.ask(APPLIED).await, "1");
-    shop.sql.ask(documented("INSERT INTO")).await;
+    assert_eq!(shop.sql.query(APPLIED).await, "1");
+    shop.sql.query(documented("INSERT INTO")).await;
     run_cli(shop.path(), "replay --all", 0).await;
-    assert_eq!(shop.sql.ask(APPLIED).await, "1 42 43");
+    assert_eq!(shop.sql.query(APPLIED).await, "1 42 43");
 
     pay(&shop.consumed, "another", "a", 43).await;
     shop.number("a", &[44]).await;
     shop.until_drained().await;
     shop.logs("another event has had that place").await;
-    assert_eq!(shop.sql.ask(APPLIED).await, "1 42 43");
+    assert_eq!(shop.sql.query(APPLIED).await, "1 42 43");
     run_cli(shop.path(), "parked skip --key acme.orders.a", 0).await;
     shop.until_query(APPLIED, "1 42 43 44").await;
 }
 
 #[tokio::test]
 async fn a_version_waits_for_its_predecessor_of_another_key_or_is_parked() {
-    let shop = Shop::calling("advance", "CREATE TABLE orders").await;
+    let shop = Shop::with_function("advance", "CREATE TABLE orders").await;
     let change = async |id: &str, state: &str, version: u32| {
         let fields = format!(r#"","order":"o1","state":"{state}","version":"{version}"#);
         assert_eq!(shop.consumed.deliver_with_note(id, id, &fields).await, 202);
@@ -109,7 +109,7 @@ async fn a_version_waits_for_its_predecessor_of_another_key_or_is_parked() {
     let worker = shop.worker("").await;
     change("a", "shipped", 2).await;
     shop.logs("version 2 does not follow version 0").await;
-    assert_eq!(shop.sql.ask(state).await, "");
+    assert_eq!(shop.sql.query(state).await, "");
     change("b", "paid", 1).await;
     shop.until_query(state, "shipped|2").await;
     worker.terminate().await.unwrap();
@@ -120,16 +120,16 @@ async fn a_version_waits_for_its_predecessor_of_another_key_or_is_parked() {
     shop.until_drained().await;
     let shown = run_cli(shop.path(), "parked show", 0).await;
     assert_contains(&shown, "version 4 does not follow version 2");
-    assert_eq!(shop.sql.ask(state).await, "shipped|2");
+    assert_eq!(shop.sql.query(state).await, "shipped|2");
 }
 
 #[tokio::test]
 async fn ten_writers_of_one_row_lose_no_update_and_endless_conflicts_park_their_key() {
-    let shop = Shop::calling("sell", "CREATE TABLE stock").await;
+    let shop = Shop::with_function("sell", "CREATE TABLE stock").await;
     shop.sql
-        .ask("INSERT INTO stock VALUES ('ticket', 0, 0)")
+        .query("INSERT INTO stock VALUES ('ticket', 0, 0)")
         .await;
-    shop.sql.ask("BEGIN; UPDATE stock SET version = 1").await;
+    shop.sql.query("BEGIN; UPDATE stock SET version = 1").await;
     for n in 0..50 {
         pay(&shop.consumed, &format!("e{n}"), &format!("k{n}"), 1).await;
     }
@@ -137,19 +137,19 @@ async fn ten_writers_of_one_row_lose_no_update_and_endless_conflicts_park_their_
     let waiting = "SELECT pg_stat_clear_snapshot();
         SELECT count(*) FROM pg_stat_activity WHERE datname = current_database() AND wait_event_type = 'Lock'";
     shop.until_query(waiting, "\n10").await;
-    shop.sql.ask("COMMIT").await;
+    shop.sql.query("COMMIT").await;
     shop.until_drained().await;
-    assert_eq!(shop.sql.ask("SELECT sold FROM stock").await, "50");
+    assert_eq!(shop.sql.query("SELECT sold FROM stock").await, "50");
     let metrics = worker.page("/metrics").await;
     assert_contains(&metrics, "result=\"conflict\"");
 
     let never = "CREATE SEQUENCE tries;
         CREATE FUNCTION never() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN PERFORM nextval('tries'); RETURN NULL; END $$;
         CREATE TRIGGER never BEFORE UPDATE ON stock FOR EACH ROW EXECUTE FUNCTION never()";
-    shop.sql.ask(never).await;
+    shop.sql.query(never).await;
     shop.pay(&["a0"]).await;
     shop.until_drained().await;
     let shown = run_cli(shop.path(), "parked show", 0).await;
     assert_contains(&shown, "the row has changed since it was read");
-    assert_eq!(shop.sql.ask("SELECT last_value FROM tries").await, "35");
+    assert_eq!(shop.sql.query("SELECT last_value FROM tries").await, "35");
 }

@@ -67,7 +67,7 @@ async fn each_payment_is_credited_once_and_in_order_however_often_it_arrives() {
     let balances = (0..KEYS).map(|key| (key..payments).step_by(KEYS).sum::<usize>().to_string());
     let wallets = "SELECT balance FROM wallets ORDER BY substr(customer, 2)::int";
     assert_eq!(
-        shop.sql.ask(wallets).await,
+        shop.sql.query(wallets).await,
         balances.collect::<Vec<_>>().join("\n")
     );
     assert_eq!(transactions(&shop).await, payments);
@@ -83,7 +83,7 @@ async fn batches_put_each_payment_into_the_inbox_once_and_in_order() {
 /// Returns the number of transactions that have written the inbox's rows.
 async fn transactions(shop: &Shop) -> usize {
     let query = "SELECT count(DISTINCT xmin::text) FROM hookgate.webhook_events";
-    shop.sql.ask(query).await.parse().expect("a number")
+    shop.sql.query(query).await.parse().expect("a number")
 }
 
 /// Checks that a destination with `options` gets each payment once and in order. Also returns the number of payments.
@@ -97,8 +97,8 @@ async fn deliver_with_kills(server: &Postgres, options: &str) -> (Shop, usize) {
     let pooler = server.pooler().unwrap();
     let queue = shop.consumed.consumer();
     let left = async || {
-        let (waiting, at_work) = queue.depth().await;
-        waiting + at_work
+        let (waiting, in_flight) = queue.depth().await;
+        waiting + in_flight
     };
     assert_eq!(left().await, messages);
     shop.edit("# database", "database");
@@ -123,7 +123,7 @@ async fn deliver_with_kills(server: &Postgres, options: &str) -> (Shop, usize) {
         (workers[victim], kills) = (start(victim).await, kills + 1);
     }
 
-    let counts = shop.sql.ask(
+    let counts = shop.sql.query(
         "SELECT count(*), count(DISTINCT id), count(*) FILTER (WHERE id::int < before)
          FROM (SELECT id, lag(id::int) OVER (PARTITION BY key ORDER BY position) before FROM hookgate.webhook_events) events",
     );
@@ -134,15 +134,15 @@ async fn deliver_with_kills(server: &Postgres, options: &str) -> (Shop, usize) {
         .collect();
     let effects = counts[0];
     let missing = payments - counts[1];
-    let doubled = counts[0] - counts[1];
+    let duplicated = counts[0] - counts[1];
     setup::report(&format!(
-        "effects {effects} {missing} {doubled} {}",
+        "effects {effects} {missing} {duplicated} {}",
         counts[2]
     ));
     assert_eq!(counts, [payments, payments, 0]);
     let skipped = shop
         .sql
-        .ask("SELECT sum(repeats) FROM hookgate.processed_events")
+        .query("SELECT sum(repeats) FROM hookgate.processed_events")
         .await;
     let by_kills = skipped.parse::<usize>().unwrap() + payments - messages;
     println!(

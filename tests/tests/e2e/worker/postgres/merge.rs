@@ -41,23 +41,23 @@ impl Shop {
 }
 
 #[tokio::test]
-async fn each_event_is_one_row_of_postgresql_over_a_kill() {
+async fn each_event_is_one_row_of_postgresql_across_a_kill() {
     let shop = Shop::merging(0).await;
     assert_eq!(
         run_cli(shop.path(), "check", 0).await.lines().next(),
         Some("ok")
     );
     shop.merge_over_a_kill().await;
-    assert_eq!(shop.sql.ask(COUNTS).await, "40|40|1");
+    assert_eq!(shop.sql.query(COUNTS).await, "40|40|1");
 }
 
 #[tokio::test]
-async fn each_event_is_one_row_of_duckdb_over_a_kill() {
+async fn each_event_is_one_row_of_duckdb_across_a_kill() {
     let shop = Shop::merging(1).await;
     shop.install_duckdb();
     shop.merge_over_a_kill().await;
     assert_eq!(
-        duckdb::ask(&shop.path().join("events.duckdb"), COUNTS).unwrap(),
+        duckdb::query(&shop.path().join("events.duckdb"), COUNTS).unwrap(),
         "40|40|1"
     );
 }
@@ -95,7 +95,7 @@ async fn events_wait_while_duckdb_is_missing_or_its_file_is_open() {
     outlasts("hint: close the program that has the file open").await;
     reader.wait().await.unwrap();
     shop.until_drained().await;
-    assert_eq!(duckdb::ask(&file, COUNTS).unwrap(), "1|1|0");
+    assert_eq!(duckdb::query(&file, COUNTS).unwrap(), "1|1|0");
 }
 
 #[tokio::test]
@@ -137,7 +137,7 @@ async fn events_wait_for_their_bucket_and_their_staged_files_merge_into_one_row_
         .replace("/dev/stdin", &files);
     let twice = format!("{statements}{statements}{COUNTS}");
     assert_eq!(
-        duckdb::ask(Path::new(":memory:"), &twice).unwrap(),
+        duckdb::query(Path::new(":memory:"), &twice).unwrap(),
         "41|41|1"
     );
 }

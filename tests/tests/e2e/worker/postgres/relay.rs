@@ -5,7 +5,7 @@ use hookgate_message::Received;
 use super::*;
 use crate::consume::client::Consumer;
 
-const LEFT: &str = "SELECT count(*) FROM hookgate.outbox";
+const COUNT_OUTBOX_ROWS: &str = "SELECT count(*) FROM hookgate.outbox";
 
 /// A shop with the guide's `relay.toml`. Its destinations are the site's HTTP destination and a queue in the AWS
 /// emulator.
@@ -68,9 +68,9 @@ impl Relayed {
         command
     }
 
-    async fn relay(&self, more: &[(&str, &str)]) -> Worker {
+    async fn relay(&self, extra_env: &[(&str, &str)]) -> Worker {
         let mut command = self.command("relay");
-        command.envs(more.iter().copied());
+        command.envs(extra_env.iter().copied());
         Worker::spawn(command, self.path())
             .await
             .unwrap_or_else(|error| panic!("{error}: {}", self.log()))
@@ -85,7 +85,7 @@ impl Relayed {
     async fn write(&self, destination: &str, effects: &[String]) {
         let effects = effects.join(",");
         self.sql
-            .ask(&format!(
+            .query(&format!(
                 "INSERT INTO hookgate.outbox (destination, key, effect, type, body)
                  SELECT '{destination}', left(effect, 1), effect, 'sent', '{{}}' FROM unnest('{{{effects}}}'::text[]) effect"
             ))
@@ -101,14 +101,14 @@ impl Relayed {
 }
 
 #[tokio::test]
-async fn a_committed_event_is_published_under_its_effect_and_one_that_rolled_back_is_not() {
+async fn a_committed_event_is_published_with_its_idempotency_key_and_a_rolled_back_one_is_not() {
     let shop = Relayed::at(Postgres::shared()).await;
     shop.sql
-        .ask(documented("CREATE FUNCTION credit_and_thank"))
+        .query(documented("CREATE FUNCTION credit_and_thank"))
         .await;
     shop.edit("credit", "credit_and_thank");
     shop.sql
-        .ask(
+        .query(
             "CREATE FUNCTION no() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN RAISE 'no'; END $$;
              CREATE CONSTRAINT TRIGGER no AFTER INSERT ON wallets INITIALLY DEFERRED
                 FOR EACH ROW WHEN (new.customer = 'b') EXECUTE FUNCTION no()",
@@ -120,12 +120,12 @@ async fn a_committed_event_is_published_under_its_effect_and_one_that_rolled_bac
     let _worker = shop.worker("").await;
     shop.until_drained().await;
     let relay = shop.relay(&[]).await;
-    shop.until_query(LEFT, "0").await;
+    shop.until_query(COUNT_OUTBOX_ROWS, "0").await;
     assert_eq!(shop.destination.calls(), 1);
     let (headers, body) = shop.destination.latest().unwrap();
     let effect = shop
         .sql
-        .ask("SELECT effect FROM hookgate.processed_events WHERE destination = 'wallets'")
+        .query("SELECT effect FROM hookgate.processed_events WHERE destination = 'wallets'")
         .await;
     let reported = ["idempotency-key", "ce-type", "ce-subject", "content-type"]
         .map(|name| headers[name].to_str().unwrap());
@@ -178,7 +178,7 @@ async fn relays_that_are_killed_publish_every_row_in_order() {
         shop.relay(&[("DATABASE_URL", &urls[0])]).await,
         shop.relay(&[("DATABASE_URL", &urls[1])]).await,
     ];
-    shop.until_query(LEFT, "0").await;
+    shop.until_query(COUNT_OUTBOX_ROWS, "0").await;
     for key in &keys {
         assert_eq!(shop.mailed(key), numbered(key, 50));
     }
@@ -212,12 +212,12 @@ async fn a_row_that_fails_blocks_its_key_alone_until_it_is_sent_again() {
         .await;
     shop.logs("a destination that this relay does not have")
         .await;
-    shop.until_query(LEFT, "6").await;
+    shop.until_query(COUNT_OUTBOX_ROWS, "6").await;
     assert_eq!([shop.mailed("a").len(), shop.mailed("b").len()], [1, 0]);
 
     shop.destination.recover();
     shop.destination.reject("/hookgate/outbox b2", 410);
-    shop.sql.ask(documented("UPDATE hookgate.outbox")).await;
+    shop.sql.query(documented("UPDATE hookgate.outbox")).await;
     relay
         .until_page("/metrics", "destination_paused{destination=\"mail\"} 1\n")
         .await;
@@ -260,7 +260,7 @@ async fn rows_wait_for_their_queue_and_become_messages_that_a_consumer_reads() {
     let shop = Relayed::at(Postgres::shared()).await;
     assert!(shop.check().await.contains("destinations.ledger.queue"));
     shop.sql
-        .ask(
+        .query(
             r"INSERT INTO hookgate.outbox (destination, key, effect, type, body) VALUES
              ('ledger', 'änn b', 'e 1', 'booked', '\x00ff'), ('ledger', 'änn b', 'e 1', 'booked', ''),
              ('ledger', 'änn b', 'e2', 'booked', '{}')",
@@ -281,12 +281,12 @@ async fn rows_wait_for_their_queue_and_become_messages_that_a_consumer_reads() {
     assert_eq!(shop.check().await, "ok\n");
     let large = "INSERT INTO hookgate.outbox (destination, key, type, body)
         VALUES ('ledger', 'large', 'booked', repeat('b', 1048576)::bytea)";
-    shop.sql.ask(large).await;
+    shop.sql.query(large).await;
     let _relay = shop.relay(&[]).await;
-    shop.until_query(LEFT, "1").await;
+    shop.until_query(COUNT_OUTBOX_ROWS, "1").await;
     let error = shop
         .sql
-        .ask("SELECT error FROM hookgate.outbox WHERE due_at IS NULL")
+        .query("SELECT error FROM hookgate.outbox WHERE due_at IS NULL")
         .await;
     assert_contains(
         &error,
@@ -325,7 +325,7 @@ async fn a_relay_waits_for_its_schema_and_each_command_rejects_the_others_file()
     let shop = Relayed::at(Postgres::shared()).await;
     shop.write("mail", &numbered("a", 1)).await;
     shop.sql
-        .ask("DELETE FROM hookgate.schema_versions WHERE version >= 2")
+        .query("DELETE FROM hookgate.schema_versions WHERE version >= 2")
         .await;
     assert!(
         shop.check()
@@ -339,9 +339,9 @@ async fn a_relay_waits_for_its_schema_and_each_command_rejects_the_others_file()
         "the database is not responding\n"
     );
     shop.sql
-        .ask("INSERT INTO hookgate.schema_versions VALUES (2, 1)")
+        .query("INSERT INTO hookgate.schema_versions VALUES (2, 1)")
         .await;
-    shop.until_query(LEFT, "0").await;
+    shop.until_query(COUNT_OUTBOX_ROWS, "0").await;
     assert_eq!(relay.page("/readyz").await, "ready\n");
     for (arguments, hint) in [
         (

@@ -20,17 +20,17 @@ async fn a_damaged_event_parks_its_key_until_it_is_skipped() {
         }
         let parking = &*fleet.rig.parking;
         fleet
-            .during(async |_| {
+            .run_scenario(async |_| {
                 sleep(seconds(5)).await;
                 parking.damage(original);
                 for _ in 0..2 {
-                    asked(parking, CommandKind::Retry, None).await;
+                    run_command(parking, CommandKind::Retry, None).await;
                     sleep(seconds(10)).await;
                     assert_eq!(fleet.seen("a"), ["e0"], "{has_backlog}, {original}");
                     let first = parking.events("e", None, 1).await.unwrap().remove(0);
                     assert_eq!(first.failed.unwrap().error, DAMAGED);
                 }
-                asked(parking, CommandKind::Skip, Some("e")).await;
+                run_command(parking, CommandKind::Skip, Some("e")).await;
                 sleep(seconds(10)).await;
             })
             .await;

@@ -7,7 +7,7 @@ use super::*;
 
 /// Returns routes that send every event to the destinations in `names`, which are separated by `+`. Without names, they
 /// drop it.
-fn all_to(names: &str) -> Vec<Route> {
+fn route_all_to(names: &str) -> Vec<Route> {
     vec![Route {
         to: names.split_terminator('+').map(str::to_owned).collect(),
         ..Route::all_to("")
@@ -38,11 +38,11 @@ async fn change_routes_during_an_outage(changes: &[(Duration, &str)]) {
         }
     }
     fleet
-        .during(async |work| {
+        .run_scenario(async |work| {
             sleep(seconds(5)).await;
             for (delay, names) in changes {
                 sleep(*delay).await;
-                fleet.reload(work, all_to(names));
+                fleet.reload(work, route_all_to(names));
             }
             sleep(seconds(10)).await;
             fleet.destinations.values().for_each(Effects::heal);
@@ -112,10 +112,10 @@ async fn a_healthy_destination_gets_no_duplicates_when_another_is_replaced_twice
         fleet.send("a+b", "e", &id);
     }
     fleet
-        .during(async |work| {
+        .run_scenario(async |work| {
             for names in ["c+b", "d+b"] {
                 sleep(seconds(30)).await;
-                fleet.reload(work, all_to(names));
+                fleet.reload(work, route_all_to(names));
             }
             sleep(seconds(30)).await;
         })
@@ -132,16 +132,16 @@ async fn an_entry_is_kept_while_its_message_has_not_reached_the_remaining_destin
     fleet.destinations["a"].fail("e0", retry_after(1), u32::MAX);
     fleet.fail("b", &["e1"]);
     fleet
-        .during(async |work| {
+        .run_scenario(async |work| {
             // The key has a backlog at `a` alone, so the next event is added there while `b` is still attempting it.
             fleet.send("a+b", "e", "e0");
             sleep(ms(900)).await;
             fleet.send("a+b", "e", "e1");
             sleep(ms(50)).await;
-            fleet.reload(work, all_to("b"));
+            fleet.reload(work, route_all_to("b"));
             sleep(seconds(30)).await;
             fleet.destinations["a"].heal();
-            fleet.reload(work, all_to("a"));
+            fleet.reload(work, route_all_to("a"));
             sleep(seconds(60)).await;
         })
         .await;
@@ -157,15 +157,16 @@ async fn an_entry_moves_to_a_destination_that_its_interrupted_dispatch_never_rea
         fleet.fail("b", &["e1"]);
         fleet.send("a", "e", "e0");
         fleet.send("a+b", "e", "e1");
-        fleet.during(async |_| sleep(ms(300)).await).await;
+        fleet.run_scenario(async |_| sleep(ms(300)).await).await;
         assert!(!fleet.rig.queue.is_empty());
 
-        (fleet.first_routes, fleet.rig.stop) = (Some(all_to(first)), CancellationToken::new());
+        (fleet.first_routes, fleet.rig.stop) =
+            (Some(route_all_to(first)), CancellationToken::new());
         fleet.destinations["b"].heal();
         fleet
-            .during(async |work| {
+            .run_scenario(async |work| {
                 sleep(seconds(5)).await;
-                fleet.reload(work, all_to(second));
+                fleet.reload(work, route_all_to(second));
                 sleep(seconds(30)).await;
             })
             .await;
@@ -181,19 +182,19 @@ async fn a_backlog_without_a_route_is_parked_until_the_route_returns() {
         fleet.send("a+b", "e", &id);
     }
     fleet
-        .during(async |work| {
+        .run_scenario(async |work| {
             sleep(seconds(10)).await;
-            fleet.reload(work, all_to("b"));
+            fleet.reload(work, route_all_to("b"));
             fleet.destinations["a"].heal();
             sleep(seconds(60)).await;
-            asked(&*fleet.rig.parking, CommandKind::Skip, None).await;
-            asked(&*fleet.rig.parking, CommandKind::Retry, None).await;
+            run_command(&*fleet.rig.parking, CommandKind::Skip, None).await;
+            run_command(&*fleet.rig.parking, CommandKind::Retry, None).await;
             sleep(seconds(10)).await;
             assert_eq!(
                 (fleet.seen("a").len(), fleet.rig.amount().await.events),
                 (0, 3)
             );
-            fleet.reload(work, all_to("a+b"));
+            fleet.reload(work, route_all_to("a+b"));
             sleep(seconds(10)).await;
         })
         .await;
@@ -205,17 +206,17 @@ async fn a_change_that_no_worker_saw_copies_the_backlog_once_and_keeps_it() {
     let mut fleet = Fleet::new([("a", ms(1)), ("b", ms(1))]);
     fleet.fail("a", &["e0"]);
     for (n, routes) in ["a", "b", "b"].into_iter().enumerate() {
-        fleet.first_routes = Some(all_to(routes));
+        fleet.first_routes = Some(route_all_to(routes));
         fleet.rig.stop = CancellationToken::new();
         fleet.send("a", "e", &format!("e{n}"));
-        fleet.during(async |_| sleep(seconds(30)).await).await;
+        fleet.run_scenario(async |_| sleep(seconds(30)).await).await;
     }
     assert_eq!(fleet.seen("b"), numbered("e", 3));
     assert_eq!(fleet.rig.amount().await.events, 1);
 
-    asked(&*fleet.rig.parking, CommandKind::Retry, None).await;
+    run_command(&*fleet.rig.parking, CommandKind::Retry, None).await;
     fleet.rig.stop = CancellationToken::new();
-    fleet.during(async |_| sleep(seconds(30)).await).await;
+    fleet.run_scenario(async |_| sleep(seconds(30)).await).await;
     assert_eq!(fleet.seen("b"), numbered("e", 3));
     assert_eq!(fleet.rig.amount().await.events, 0);
 }
@@ -228,13 +229,13 @@ async fn a_route_that_is_deleted_during_a_retry_drops_nothing() {
         fleet.send("a", "e", &id);
     }
     fleet
-        .during(async |work| {
+        .run_scenario(async |work| {
             sleep(seconds(10)).await;
-            asked(&*fleet.rig.parking, CommandKind::Retry, None).await;
+            run_command(&*fleet.rig.parking, CommandKind::Retry, None).await;
             sleep(seconds(2)).await;
-            fleet.reload(work, all_to(""));
+            fleet.reload(work, route_all_to(""));
             sleep(seconds(10)).await;
-            fleet.reload(work, all_to("a"));
+            fleet.reload(work, route_all_to("a"));
             sleep(seconds(10)).await;
         })
         .await;
@@ -247,13 +248,13 @@ async fn a_missing_event_releases_its_parked_key_after_the_route_has_moved() {
     for destination in fleet.destinations.values_mut() {
         destination.guards_sequence = true;
     }
-    fleet.first_routes = Some(all_to("a"));
+    fleet.first_routes = Some(route_all_to("a"));
     fleet.destinations["a"].fail("e1", Failure::OutOfOrder("a gap".into()), 1);
     fleet.send_numbered("x", 1);
     fleet
-        .during(async |work| {
+        .run_scenario(async |work| {
             sleep(seconds(10)).await;
-            fleet.reload(work, all_to("b"));
+            fleet.reload(work, route_all_to("b"));
             fleet.send_numbered("x", 0);
             sleep(seconds(10)).await;
         })
@@ -277,7 +278,7 @@ async fn destinations_whose_routes_are_narrowed_still_get_their_waiting_events()
             ..Route::all_to(to)
         };
         fleet
-            .during(async |work| {
+            .run_scenario(async |work| {
                 sleep(seconds(10)).await;
                 fleet.reload(work, vec![route("x", "a"), route("y", "b")]);
                 for name in [first_healed, "a", "b"] {
@@ -304,9 +305,9 @@ async fn two_backlogs_that_move_to_one_destination_keep_the_order() {
             fleet.send_numbered("x", n);
         }
         fleet
-            .during(async |work| {
+            .run_scenario(async |work| {
                 sleep(seconds(30)).await;
-                fleet.reload(work, all_to("c"));
+                fleet.reload(work, route_all_to("c"));
                 sleep(seconds(120)).await;
             })
             .await;
@@ -325,8 +326,8 @@ async fn a_new_event_does_not_overtake_a_moving_one_that_is_not_the_last_in_its_
     };
     fleet.fail("a", &["e0"]);
     fleet
-        .during(async |work| {
-            fleet.reload(work, all_to("a"));
+        .run_scenario(async |work| {
+            fleet.reload(work, route_all_to("a"));
             for (n, kind) in ["staying", "moving", "staying"].into_iter().enumerate() {
                 fleet.send_numbered(kind, n);
             }
@@ -352,17 +353,17 @@ async fn an_entry_moves_to_a_destination_that_its_dead_letter_never_reached() {
     fleet.fail("b", &["e1"]);
     fleet.send("a", "e", "e0");
     fleet.send("a+b", "e", "e1");
-    fleet.during(async |_| sleep(ms(300)).await).await;
+    fleet.run_scenario(async |_| sleep(ms(300)).await).await;
     let letter = fleet.rig.queue.state().waiting.pop().unwrap();
     fleet.rig.dead.send(letter);
 
-    (fleet.first_routes, fleet.rig.stop) = (Some(all_to("a")), CancellationToken::new());
+    (fleet.first_routes, fleet.rig.stop) = (Some(route_all_to("a")), CancellationToken::new());
     fleet.destinations["b"].heal();
     fleet
-        .during(async |work| {
+        .run_scenario(async |work| {
             sleep(seconds(5)).await;
             assert!(fleet.rig.dead.is_empty());
-            fleet.reload(work, all_to("b"));
+            fleet.reload(work, route_all_to("b"));
             sleep(seconds(30)).await;
         })
         .await;
@@ -372,18 +373,18 @@ async fn an_entry_moves_to_a_destination_that_its_dead_letter_never_reached() {
 #[tokio::test(start_paused = true)]
 async fn a_new_destination_waits_for_the_parked_events_that_are_routed_to_it() {
     let mut fleet = Fleet::new([("a", ms(1)), ("b", ms(1)), ("c", ms(1))]);
-    fleet.first_routes = Some(all_to("a+c"));
+    fleet.first_routes = Some(route_all_to("a+c"));
     fleet.destinations["a"].fail("e0", Failure::Permanent("no".into()), u32::MAX);
     fleet.send("a", "e", "e0");
     fleet
-        .during(async |work| {
+        .run_scenario(async |work| {
             sleep(seconds(5)).await;
-            fleet.reload(work, all_to("b+c"));
+            fleet.reload(work, route_all_to("b+c"));
             fleet.send("a", "e", "e1");
             sleep(seconds(30)).await;
             assert!(fleet.seen("b").is_empty());
             assert_eq!(fleet.seen("c"), ["e0", "e1"]);
-            asked(&*fleet.rig.parking, CommandKind::Retry, None).await;
+            run_command(&*fleet.rig.parking, CommandKind::Retry, None).await;
             sleep(seconds(30)).await;
         })
         .await;

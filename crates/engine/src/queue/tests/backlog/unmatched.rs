@@ -2,7 +2,7 @@
 
 use super::*;
 
-fn only(kind: &str) -> Vec<Route> {
+fn routes_for_type(kind: &str) -> Vec<Route> {
     vec![Route {
         kind: kind.into(),
         ..Route::all_to("a")
@@ -25,39 +25,39 @@ async fn an_event_is_skipped_only_if_its_source_has_a_route() {
         ..Route::all_to("a")
     };
     for (routes, parked) in [
-        (only("hmac.sent"), 0),
-        (only("*.sent"), 0),
-        (only("hookgate.*"), 1),
-        (only("stripe.*"), 1),
+        (routes_for_type("hmac.sent"), 0),
+        (routes_for_type("*.sent"), 0),
+        (routes_for_type("hookgate.*"), 1),
+        (routes_for_type("stripe.*"), 1),
         (vec![other_source], 1),
         (Vec::new(), 1),
     ] {
         let fleet = fleet(routes.clone(), true);
-        fleet.during(async |_| sleep(seconds(1)).await).await;
+        fleet.run_scenario(async |_| sleep(seconds(1)).await).await;
         assert!(fleet.rig.queue.is_empty() && fleet.seen("a").is_empty());
         assert_eq!(fleet.rig.amount().await.events, parked, "{routes:?}");
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_event_that_is_owed_outlasts_a_narrowed_route_and_retries() {
+async fn an_undelivered_event_survives_a_narrowed_route_and_retries() {
     for has_backlog in [true, false] {
         for failure in [
             Failure::unavailable("down"),
             Failure::Permanent("no".into()),
         ] {
-            let fleet = fleet(only("*"), has_backlog);
+            let fleet = fleet(routes_for_type("*"), has_backlog);
             fleet.destinations["a"].fail("e0", failure.clone(), u32::MAX);
-            let story = async |work: &Processor<_, _>| {
+            let scenario = async |work: &Processor<_, _>| {
                 for kind in ["hmac.sent", "hmac.sent", "*"] {
                     sleep(seconds(10)).await;
-                    fleet.reload(work, only(kind));
-                    asked(&*fleet.rig.parking, CommandKind::Retry, None).await;
+                    fleet.reload(work, routes_for_type(kind));
+                    run_command(&*fleet.rig.parking, CommandKind::Retry, None).await;
                 }
                 fleet.destinations["a"].heal();
                 sleep(seconds(120)).await;
             };
-            fleet.during(story).await;
+            fleet.run_scenario(scenario).await;
             assert_eq!(fleet.seen("a"), ["e0"], "{has_backlog} {failure:?}");
         }
     }
@@ -65,37 +65,39 @@ async fn an_event_that_is_owed_outlasts_a_narrowed_route_and_retries() {
 
 #[tokio::test(start_paused = true)]
 async fn a_redelivered_event_that_has_reached_a_destination_is_not_skipped() {
-    let fleet = fleet(only("hmac.sent"), true);
-    let key = fleet.rig.queue.state().waiting[0].known_by().to_owned();
+    let fleet = fleet(routes_for_type("hmac.sent"), true);
+    let key = fleet.rig.queue.state().waiting[0]
+        .idempotency_key()
+        .to_owned();
     fleet
         .rig
         .parking
         .progress(&key, &["b".into()])
         .await
         .unwrap();
-    fleet.during(async |_| sleep(seconds(5)).await).await;
+    fleet.run_scenario(async |_| sleep(seconds(5)).await).await;
     assert_eq!(fleet.rig.amount().await.events, 1);
 }
 
 #[tokio::test(start_paused = true)]
 async fn an_event_that_waited_in_the_queue_outlasts_a_restart_with_a_narrowed_route() {
-    let mut fleet = fleet(only("*"), false);
+    let mut fleet = fleet(routes_for_type("*"), false);
     fleet.fail("a", &["e0"]);
-    fleet.during(async |_| sleep(seconds(5)).await).await;
+    fleet.run_scenario(async |_| sleep(seconds(5)).await).await;
     fleet.destinations["a"].heal();
     fleet.rig.queue.state().waiting[0].receives = 2;
     fleet.rig.stop = CancellationToken::new();
-    fleet.first_routes = Some(only("hmac.sent"));
-    fleet.during(async |_| sleep(seconds(5)).await).await;
+    fleet.first_routes = Some(routes_for_type("hmac.sent"));
+    fleet.run_scenario(async |_| sleep(seconds(5)).await).await;
     assert_eq!(fleet.seen("a"), ["e0"]);
 }
 
 #[tokio::test(start_paused = true)]
 async fn without_the_control_store_only_the_settings_of_an_events_arrival_can_skip_it() {
     for (known_version, is_skipped) in [(None, false), (Some(4), false), (Some(5), true)] {
-        let fleet = fleet(only("hmac.sent"), true);
+        let fleet = fleet(routes_for_type("hmac.sent"), true);
         let event = fleet.rig.queue.state().waiting.remove(0);
-        let story = async |work: &Processor<_, _>| {
+        let scenario = async |work: &Processor<_, _>| {
             if let Some(version) = known_version {
                 work.routing
                     .refresh
@@ -115,13 +117,13 @@ async fn without_the_control_store_only_the_settings_of_an_events_arrival_can_sk
                 "{known_version:?}"
             );
         };
-        fleet.during(story).await;
+        fleet.run_scenario(scenario).await;
     }
 }
 
 #[test]
 fn a_deleted_tenant_does_not_hide_the_setting_of_the_files_tenant_with_its_name() {
-    let mut index = RouteIndex::new(only("hmac.sent"));
+    let mut index = RouteIndex::new(routes_for_type("hmac.sent"));
     index.unmatched.default = Unmatched::Skip;
     index
         .unmatched

@@ -10,7 +10,7 @@ use hookgate_delivery::parking::command::{DetailedReport, RelatedStores, SkipUni
 use super::*;
 use crate::work::parked::park;
 
-const BAD: &str = "reject: 422";
+const REJECTION: &str = "reject: 422";
 
 fn failure(destination: &str, error: &str) -> FailureRecord {
     FailureRecord {
@@ -82,16 +82,16 @@ async fn audited(work: &TestProcessor) -> Vec<String> {
 #[tokio::test]
 async fn only_the_rejected_items_are_left_out() {
     for (bodies, expected) in [
-        ([BAD, "b", "c"], "e_1 e_2"),
-        (["a", BAD, "c"], "e_0 e_2"),
-        (["a", "b", BAD], "e_0 e_1"),
-        ([BAD, "b", BAD], "e_1"),
-        ([BAD, BAD, BAD], ""),
+        ([REJECTION, "b", "c"], "e_1 e_2"),
+        (["a", REJECTION, "c"], "e_0 e_2"),
+        (["a", "b", REJECTION], "e_0 e_1"),
+        ([REJECTION, "b", REJECTION], "e_1"),
+        ([REJECTION, REJECTION, REJECTION], ""),
     ] {
         let (work, _directory) = processor(batch(&bodies));
         let mut sent = deliver(&work).await;
         let mut removed = Vec::new();
-        for number in (1..=bodies.len()).filter(|number| bodies[number - 1] == BAD) {
+        for number in (1..=bodies.len()).filter(|number| bodies[number - 1] == REJECTION) {
             let position = ItemPosition { number, count: 3 };
             assert_eq!(skip_item(&work).await.skipped[0].item, Some(position));
             removed.push(format!("e (item {number} of 3 at app)"));
@@ -102,7 +102,7 @@ async fn only_the_rejected_items_are_left_out() {
         assert_eq!(audited(&work).await, removed);
 
         work.items().finish(&event(), "app").await;
-        let key = ReservedKey::SkippedItems("app", event().known_by()).encode();
+        let key = ReservedKey::SkippedItems("app", event().idempotency_key()).encode();
         assert!(work.parking.done(&key).await.unwrap().is_empty());
         assert!(!has_progress(&work).await);
     }
@@ -110,7 +110,7 @@ async fn only_the_rejected_items_are_left_out() {
 
 #[tokio::test]
 async fn a_dry_run_and_a_second_skip_change_nothing() {
-    let (work, _directory) = processor(batch(&["a", BAD, "c", "d"]));
+    let (work, _directory) = processor(batch(&["a", REJECTION, "c", "d"]));
     deliver(&work).await;
     assert_eq!(run(&work, SkipUnit::Item, true).await.skipped.len(), 1);
     assert!(deliver(&work).await.is_empty());
@@ -125,7 +125,7 @@ async fn a_dry_run_and_a_second_skip_change_nothing() {
 
 #[tokio::test]
 async fn another_item_in_the_same_position_is_delivered() {
-    let (work, _directory) = processor(batch(&[BAD, "b"]));
+    let (work, _directory) = processor(batch(&[REJECTION, "b"]));
     deliver(&work).await;
     work.routing.current.store(routing(batch(&["a", "b"])));
     skip_item(&work).await;
@@ -184,14 +184,14 @@ async fn each_destination_loses_only_the_part_that_failed_there() {
     );
     let store = work.parking.backlog().unwrap().0;
     let records = store.records("a").await.unwrap().into_iter();
-    let left: Vec<_> = records.map(|record| record.id.destination).collect();
-    assert_eq!(left, ["app", "copy", "lines"]);
+    let remaining: Vec<_> = records.map(|record| record.id.destination).collect();
+    assert_eq!(remaining, ["app", "copy", "lines"]);
     assert_eq!(deliver(&work).await, ["e_1", "e_2"]);
 }
 
 #[tokio::test]
 async fn the_whole_event_is_removed_on_request() {
-    let (work, _directory) = processor(batch(&["a", BAD, "c"]));
+    let (work, _directory) = processor(batch(&["a", REJECTION, "c"]));
     deliver(&work).await;
     run(&work, SkipUnit::Event, false).await;
     assert_eq!(state(&work).await, None);

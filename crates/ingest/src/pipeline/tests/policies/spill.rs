@@ -20,7 +20,7 @@ fn spilling() -> (TestGateway<Weak>, TempDir) {
         ));
     });
     rig.policy.spills = true;
-    rig.down(true);
+    rig.set_store_down(true);
     (rig, directory)
 }
 
@@ -41,7 +41,7 @@ impl TestGateway<Weak> {
     }
 
     async fn start_draining(&self) -> AbortOnDropHandle<()> {
-        self.down(false);
+        self.set_store_down(false);
         AbortOnDropHandle::new(tokio::spawn(
             Arc::clone(&self.gateway).open_spill().await.unwrap(),
         ))
@@ -50,8 +50,8 @@ impl TestGateway<Weak> {
     /// Waits until the spill is empty. Returns the body, generation and flags of each message.
     async fn drained(&self) -> Vec<String> {
         until(|| self.gateway.spill_status().unwrap().events == 0).await;
-        let describe = |held: &StoredMessage| {
-            let Received { body, context, .. } = Received::read(&held.message).unwrap();
+        let describe = |stored: &StoredMessage| {
+            let Received { body, context, .. } = Received::read(&stored.message).unwrap();
             format!(
                 "{} {} {}",
                 body.escape_ascii(),
@@ -67,7 +67,7 @@ impl TestGateway<Weak> {
 async fn equal_content_is_a_new_event_if_it_was_received_after_the_ttl() {
     let (mut rig, _directory) = spilling();
     (rig.policy.no_event_id, rig.policy.content_ttl) = (NoEventId::Hash, Duration::from_secs(400));
-    rig.says(Ok(Verdict::Accept(Event::default())));
+    rig.set_result(Ok(Verdict::Accept(Event::default())));
     for seconds in [0, 399, 2] {
         rig.spill_after(seconds, "a").await;
     }
@@ -87,9 +87,9 @@ async fn equal_content_is_a_new_event_if_it_was_received_after_the_ttl() {
 async fn time_in_the_spill_does_not_turn_a_duplicate_into_a_redelivery() {
     let (mut rig, _directory) = spilling();
     rig.policy.redelivery_after = Some(Duration::from_secs(600));
-    rig.down(false);
+    rig.set_store_down(false);
     rig.spill_after(0, "a").await;
-    rig.down(true);
+    rig.set_store_down(true);
     for seconds in [600, 1, 1] {
         rig.spill_after(seconds, "a").await;
     }
@@ -144,9 +144,9 @@ async fn an_event_that_cannot_be_spilled_is_queued_unless_it_would_overtake_its_
     )
     .unwrap();
     std::fs::write(directory.path().join("spill"), "not a directory").unwrap();
-    rig.down(false);
+    rig.set_store_down(false);
     assert!(matches!(rig.deliver("a").await, Outcome::Unavailable));
-    rig.says(Ok(Verdict::Accept(Event {
+    rig.set_result(Ok(Verdict::Accept(Event {
         id: Some("other".into()),
         ordering_key: Some("other".into()),
         ..Event::default()
@@ -191,7 +191,7 @@ async fn a_large_event_keeps_its_chosen_ordering_key_whether_or_not_it_is_spille
             rig.policy.answer_deadline = Duration::from_secs(60);
         }
         rig.policy.spills = is_spilled;
-        rig.down(is_spilled);
+        rig.set_store_down(is_spilled);
         rig.spill_after(0, body).await;
         assert_eq!(rig.messages().is_empty(), is_spilled);
         let _drain = rig.start_draining().await;

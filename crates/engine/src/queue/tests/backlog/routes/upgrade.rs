@@ -31,7 +31,7 @@ async fn store(fleet: &Fleet, destination: &str, n: u64, has_passed: bool) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_interrupted_move_drains_whole() {
+async fn an_interrupted_move_drains_completely() {
     let cases = [
         ("b+archive", "", "e0 e1 e2 e3"),
         ("a+archive", "e0 e1 e2 e3", ""),
@@ -44,8 +44,8 @@ async fn an_interrupted_move_drains_whole() {
         store(&fleet, "a", 2, false).await;
         fleet.sequence.set(3);
         fleet.send("acme", "e", "e3");
-        fleet.first_routes = Some(all_to(routes));
-        fleet.during(async |_| sleep(seconds(30)).await).await;
+        fleet.first_routes = Some(route_all_to(routes));
+        fleet.run_scenario(async |_| sleep(seconds(30)).await).await;
         let seen = ["a", "b", "archive"].map(|name| fleet.seen(name).join(" "));
         assert_eq!(seen, [at_a, at_b, "e3"], "{routes}");
     }
@@ -79,12 +79,12 @@ async fn rewrite(fleet: &Fleet, destination: &str, edit: impl FnOnce(&mut KeyRec
 #[tokio::test(start_paused = true)]
 async fn each_entry_is_copied_once_although_the_route_check_is_erased() {
     let mut fleet = Fleet::new(["a", "b", "archive"].map(|name| (name, ms(1))));
-    fleet.first_routes = Some(all_to("b+archive"));
+    fleet.first_routes = Some(route_all_to("b+archive"));
     for n in 0..3 {
         store(&fleet, "a", n, true).await;
         rewrite(&fleet, "a", |_| {}).await;
         fleet.rig.stop = CancellationToken::new();
-        fleet.during(async |_| sleep(seconds(30)).await).await;
+        fleet.run_scenario(async |_| sleep(seconds(30)).await).await;
     }
     assert_eq!(fleet.seen("b"), numbered("e", 3));
     assert_eq!(fleet.rig.amount().await.events, 3);
@@ -100,7 +100,7 @@ async fn an_event_behind_a_move_is_stored_as_failed_and_still_arrives_in_order()
     let event = sample("e", "e1", 1);
     let entry = |routes: &str, destination: &str| {
         RoutedEvent {
-            routing: &fleet.routing(all_to(routes)),
+            routing: &fleet.routing(route_all_to(routes)),
             received: &Received::read_unresolved(&event.message).unwrap(),
             routed: &FilterResult {
                 selected: routes.split('+').collect(),
@@ -127,7 +127,7 @@ async fn an_event_behind_a_move_is_stored_as_failed_and_still_arrives_in_order()
         record.failure = Some((new.position, failed.into()));
     })
     .await;
-    fleet.first_routes = Some(all_to("b+archive"));
-    fleet.during(async |_| sleep(seconds(30)).await).await;
+    fleet.first_routes = Some(route_all_to("b+archive"));
+    fleet.run_scenario(async |_| sleep(seconds(30)).await).await;
     assert_eq!(fleet.seen("b"), numbered("e", 2));
 }

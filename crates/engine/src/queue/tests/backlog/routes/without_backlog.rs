@@ -33,16 +33,18 @@ async fn outcome(steps: &str) -> ([String; 3], u64) {
         if index > 0 {
             fleet.rig.queue.state().waiting[0].receives = 2;
             fleet.rig.stop = CancellationToken::new();
-            fleet.first_routes = steps.next().map(all_to);
+            fleet.first_routes = steps.next().map(route_all_to);
         }
         fleet
-            .during(async |work| {
+            .run_scenario(async |work| {
                 sleep(seconds(10)).await;
                 for step in steps {
                     match step {
-                        "retry" => drop(asked(&*fleet.rig.parking, CommandKind::Retry, None).await),
+                        "retry" => {
+                            drop(run_command(&*fleet.rig.parking, CommandKind::Retry, None).await);
+                        }
                         "returns" => {
-                            fleet.reload(work, all_to("a+b"));
+                            fleet.reload(work, route_all_to("a+b"));
                             let keys = vec![("e".to_owned(), 0)];
                             resume_unrouted(work, keys, &mut ParkingCauses::default())
                                 .await
@@ -57,8 +59,8 @@ async fn outcome(steps: &str) -> ([String; 3], u64) {
                         }
                         "fail" => fleet.fail("c", &["e0"]),
                         "none" => fleet.reload(work, Vec::new()),
-                        "drop" => fleet.reload(work, all_to("")),
-                        names => fleet.reload(work, all_to(names)),
+                        "drop" => fleet.reload(work, route_all_to("")),
+                        names => fleet.reload(work, route_all_to(names)),
                     }
                     if is_last {
                         fleet.destinations["a"].heal();
