@@ -34,10 +34,10 @@ impl CallFailure {
     /// Returns advice for the operator on how to fix the failure.
     pub fn hint(&self) -> &'static str {
         let (Self::Rejected(text) | Self::Busy(text) | Self::Ambiguous(text)) = self;
-        let expected = |words: &[&str]| words.iter().any(|word| text.contains(word));
-        if expected(&["ExpiredToken"]) {
+        let mentions_any = |words: &[&str]| words.iter().any(|word| text.contains(word));
+        if mentions_any(&["ExpiredToken"]) {
             "the credentials have expired: renew them at their source"
-        } else if expected(&[
+        } else if mentions_any(&[
             "InvalidSignature",
             "UnrecognizedClient",
             "InvalidClientTokenId",
@@ -46,16 +46,16 @@ impl CallFailure {
             "RequestTimeTooSkewed",
         ]) {
             "AWS did not accept the credentials: check the credentials and this machine's clock"
-        } else if expected(&["AccessDenied", "NotAuthorized"]) {
+        } else if mentions_any(&["AccessDenied", "NotAuthorized"]) {
             "allow this action in the policy of this process's IAM role"
-        } else if expected(&["DecryptionFailure", "InvalidKeyId"]) {
+        } else if mentions_any(&["DecryptionFailure", "InvalidKeyId"]) {
             "check that the KMS key is enabled, and that this process's IAM role is allowed kms:Decrypt"
-        } else if expected(&["SSO token", "sso/cache"]) {
+        } else if mentions_any(&["SSO token", "sso/cache"]) {
             "sign in with `aws sso login`"
-        } else if expected(&["redentials", "identity"]) {
+        } else if mentions_any(&["redentials", "identity"]) {
             "provide credentials: an IAM role for this process, or AWS_ACCESS_KEY_ID and \
              AWS_SECRET_ACCESS_KEY, or AWS_PROFILE"
-        } else if expected(&["region"]) {
+        } else if mentions_any(&["region"]) {
             "set AWS_REGION for this process (the gateway also accepts `aws.region`)"
         } else if matches!(self, Self::Busy(_)) {
             "AWS is throttling requests: try again, or raise the quota"

@@ -72,12 +72,12 @@ impl WorkerHistory {
 
     /// Records that an event waits in the backlog or behind a parked event.
     pub fn waiting(&self, event: &Event, destination: &str, is_key_parked: bool) {
-        let location = if is_key_parked {
+        let reason = if is_key_parked {
             "behind a parked event of its key"
         } else {
             "in the backlog"
         };
-        self.step(event, StepKind::Waiting, destination, location);
+        self.step(event, StepKind::Waiting, destination, reason);
     }
 
     /// Records that other destinations get the event instead.
@@ -110,12 +110,12 @@ impl WorkerHistory {
         );
     }
 
-    /// `location` is the tenant's backlog, or empty.
-    pub fn unmatched(&self, event: &Event, location: &str) {
+    /// `backlog` is the tenant's backlog, or empty.
+    pub fn unmatched(&self, event: &Event, backlog: &str) {
         self.step(
             event,
             StepKind::Filtered,
-            location,
+            backlog,
             "no route matches its type",
         );
     }

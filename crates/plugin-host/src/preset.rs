@@ -65,8 +65,8 @@ impl Preset {
 
     /// Returns the provider's name, which defaults to the name of the underlying plugin.
     pub fn name(&self) -> &str {
-        let preset_value = self.manifest.get("name").and_then(Value::as_str);
-        preset_value.unwrap_or(&self.of)
+        let name = self.manifest.get("name").and_then(Value::as_str);
+        name.unwrap_or(&self.of)
     }
 
     /// Builds the provider's manifest by applying the preset to the plugin's manifest `base`. The preset's options become

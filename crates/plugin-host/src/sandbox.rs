@@ -317,22 +317,22 @@ fn pool(limits: &SandboxLimits) -> PoolingAllocationConfig {
 }
 
 fn open_cache(path: &std::path::Path) -> Result<Cache, SandboxError> {
-    let rejection = |reason: String| SandboxError::Cache {
+    let cache_error = |reason: String| SandboxError::Cache {
         path: path.to_owned(),
         reason,
     };
     hookgate_process::directory::create_private_directory(path)
-        .map_err(|error| rejection(error.to_string()))?;
+        .map_err(|error| cache_error(error.to_string()))?;
     // Wasmtime accepts only absolute paths.
     let absolute = path
         .canonicalize()
-        .map_err(|error| rejection(error.to_string()))?;
+        .map_err(|error| cache_error(error.to_string()))?;
     let mut config = CacheConfig::new();
     config.with_directory(absolute);
     // Disable recompression. By default wasmtime recompresses a cache entry at a higher level on its 256th use, which
     // needs more memory than the rest of a small gateway.
     config.with_optimized_compression_level(config.baseline_compression_level());
-    Cache::new(config).map_err(|error| rejection(format!("{error:#}")))
+    Cache::new(config).map_err(|error| cache_error(format!("{error:#}")))
 }
 
 /// Starts a thread that increments the engine's epoch every `TICK`, until the returned sender is dropped.

@@ -201,10 +201,10 @@ pub(crate) async fn expect_rights(
         )
         .await?;
     let role: &str = row.try_get(0)?;
-    let missing_rights_query: Option<&str> = row.try_get(1)?;
-    missing_rights_query.map_or(Ok(()), |missing_rights_query| {
+    let missing_rights: Option<&str> = row.try_get(1)?;
+    missing_rights.map_or(Ok(()), |missing_rights| {
         Err(Failure::unavailable(format!(
-            "the role {role} lacks {missing_rights_query}\n\
+            "the role {role} lacks {missing_rights}\n\
              hint: GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA {schema} TO {role}"
         )))
     })

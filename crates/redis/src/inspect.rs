@@ -46,21 +46,21 @@ pub(super) fn check_server(
     info: &ServerInfo,
     settings: &RedisSettings,
 ) -> Vec<Finding> {
-    let mut validate = ServerCheck {
+    let mut check = ServerCheck {
         server,
         info,
         settings,
         found: Vec::new(),
     };
-    validate.version();
-    validate.mode();
-    validate.eviction();
-    validate.evicted();
-    validate.persistence();
-    validate.log_failure();
-    validate.replication();
-    validate.waiting();
-    validate.found
+    check.version();
+    check.mode();
+    check.eviction();
+    check.evicted();
+    check.persistence();
+    check.log_failure();
+    check.replication();
+    check.waiting();
+    check.found
 }
 
 struct ServerCheck<'a> {

@@ -23,7 +23,7 @@ use super::units::{MAX_DURATION, format_duration};
 pub(super) const MAX_LEASE: Duration = Duration::from_secs(30);
 
 /// Maximum time that a delivery waits for its response.
-const MAX_RESPONSE: Duration = Duration::from_secs(5);
+const MAX_RESPONSE_TIME: Duration = Duration::from_secs(5);
 
 /// The lifetime of claims under `claim_ttl = "auto"` until the queue reports its retention. It is SQS's maximum
 /// retention of 14 days (SQS quotas, message retention) plus one day, so that claims live long enough after a move to
@@ -96,8 +96,9 @@ impl ProviderFacts {
     }
 
     fn answer_deadline(&self) -> Duration {
-        self.timeout
-            .map_or(MAX_RESPONSE, |timeout| MAX_RESPONSE.min(timeout * 7 / 10))
+        self.timeout.map_or(MAX_RESPONSE_TIME, |timeout| {
+            MAX_RESPONSE_TIME.min(timeout * 7 / 10)
+        })
     }
 
     /// Chooses `TakeOver` if the provider retries at most once, or sooner than a claim's owner can finish. Such a

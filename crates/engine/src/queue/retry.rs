@@ -249,7 +249,7 @@ struct RetryLease<P> {
 }
 
 impl<P: Parking> RetryLease<P> {
-    /// Renews the lease, and cancels `over` if the lease has been lost. Returns `false` if the parking store fails.
+    /// Renews the lease, and cancels `cancellation` if the lease has been lost. Returns `false` if the parking store fails.
     async fn renew(&self) -> bool {
         let first = match self.parking.take(&self.group, wall_ms()).await {
             Ok(Some(_)) => ParkedView::for_all(&*self.parking).first(&self.group).await,

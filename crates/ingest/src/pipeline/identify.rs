@@ -132,12 +132,12 @@ impl Identifier {
             ),
         };
         let key = EventKey::new(source.tenant.clone(), source.name.clone(), identity);
-        let provided_id = event.response.clone();
+        let plugin_response = event.response.clone();
         let status = ready.plugin.manifest().accepted_status;
         let mut pending = PendingEvent {
             source: Arc::clone(source),
             group: key.group_id(policy.ordering, event.ordering_key.as_deref()),
-            response: provided_id.unwrap_or_else(|| default_response(&key, &delivery, status)),
+            response: plugin_response.unwrap_or_else(|| default_response(&key, &delivery, status)),
             fingerprint,
             content,
             by_content,

@@ -122,8 +122,8 @@ pub fn verify_jwt(
         }
         JwtKeys::Public(keys) => {
             let keys = keys.iter().enumerate();
-            let matched = keys.filter(|(_, key)| algorithm.public() == Some(key.algorithm));
-            let keys = matched.filter_map(|(index, key)| Some((index, decoding_key(key)?)));
+            let candidates = keys.filter(|(_, key)| algorithm.public() == Some(key.algorithm));
+            let keys = candidates.filter_map(|(index, key)| Some((index, decoding_key(key)?)));
             first_matching(named, keys, token)
         }
         JwtKeys::Secret(_) => None,

@@ -105,19 +105,19 @@ pub fn body(body: &Bytes, tokens: &[CarriedSecret]) -> Bytes {
         return body.clone();
     };
     // Escaping never shortens text, so a value that is shorter than every token cannot contain one.
-    let has_capacity = |at: &Range<usize>| at.len() >= shortest;
+    let is_long_enough = |at: &Range<usize>| at.len() >= shortest;
     // Mask escaped values first. Masking a verbatim match inside such a value could leave half of an escape sequence.
     let body = masked(body.clone(), |body| {
         let has_token = |at: &Range<usize>| text_contains_token(&body[at.clone()], tokens);
         json_texts(body)
-            .filter(has_capacity)
+            .filter(is_long_enough)
             .filter(has_token)
             .collect()
     });
     let body = masked(body, |body| {
         let has_token = |at: &Range<usize>| pair_contains_token(&body[at.clone()], tokens);
         values(body)
-            .filter(has_capacity)
+            .filter(is_long_enough)
             .filter(has_token)
             .collect()
     });

@@ -83,14 +83,14 @@ fn verify(
     let payload = payload.as_deref();
     let (name, matched) = match key {
         wit_jws::JwsKey::Chain(chain) => {
-            let make_request: usize = chain
+            let pinned_bytes: usize = chain
                 .roots
                 .iter()
                 .chain(&chain.extensions)
                 .map(String::len)
                 .sum();
             let count = jws.certificates();
-            charge(context, make_request + count * (SIGNATURE + ITEM))?;
+            charge(context, pinned_bytes + count * (SIGNATURE + ITEM))?;
             let pins = ChainRequirements {
                 roots: chain.roots,
                 extensions: chain.extensions,

@@ -151,7 +151,7 @@ impl<'a> Loader<'a> {
         self.add(Problem::warning(at, message));
     }
 
-    /// Records an error if `message` contains a message.
+    /// Records `message` as an error, if there is one.
     pub fn reject(&mut self, at: KeyPath, message: Option<&str>) {
         if let Some(description) = message {
             self.error(at, description);

@@ -42,7 +42,7 @@ pub(super) fn read(file: &File, outbox: &Outbox, loader: &mut Loader<'_>) -> Opt
             at("max_concurrent"),
             (section.max_concurrent > MAX_CONCURRENCY).then_some(many),
         );
-        let result = match (&section.database, &section.queue) {
+        let destination = match (&section.database, &section.queue) {
             (Some(_), _) => {
                 let message =
                     "a relay sends only to HTTP and SQS\nhint: set `url` or `queue` instead";
@@ -58,7 +58,7 @@ pub(super) fn read(file: &File, outbox: &Outbox, loader: &mut Loader<'_>) -> Opt
             )),
             (None, None) => super::http::read(section, &file.retry, at, loader),
         };
-        destinations.extend(result.map(|result| (name.clone(), result)));
+        destinations.extend(destination.map(|destination| (name.clone(), destination)));
         lanes.push(DestinationLimits {
             name: name.as_str().into(),
             max_concurrent: section.max_concurrent,

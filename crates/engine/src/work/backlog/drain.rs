@@ -119,7 +119,7 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
                 reason,
                 own_rate: &own_rate,
             };
-            let turn = lease.run_scenario(Box::pin(turn.run()));
+            let turn = lease.renew_during(Box::pin(turn.run()));
             let result = self.runtime.grace_expired.run_until_cancelled(turn).await;
             // A lease that could not be written ends the turn in the same way as one that was denied.
             let is_unleased = !lease.over().is_cancelled() && !key.is_leased();
@@ -223,7 +223,7 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
             let lease = EntryLease::new(&mut key, &entry, BacklogState::Waiting, work);
             let result = runtime
                 .grace_expired
-                .run_until_cancelled(lease.run_scenario(attempt))
+                .run_until_cancelled(lease.renew_during(attempt))
                 .await;
             let result = result
                 .and_then(Result::ok)

@@ -99,7 +99,7 @@ impl<'a> EntryLease<'a> {
     }
 
     /// Runs `work` and renews the lease meanwhile, so that no other worker takes over the key during a long attempt.
-    pub async fn run_scenario<T>(&self, work: impl Future<Output = T>) -> T {
+    pub async fn renew_during<T>(&self, work: impl Future<Output = T>) -> T {
         let renewals = async {
             let mut age = self.initial_age;
             loop {
@@ -168,7 +168,7 @@ mod tests {
         sleep(lease_duration() / 10 * 9).await;
 
         let lease = EntryLease::new(&mut key, &entry, BacklogState::Waiting, &work);
-        lease.run_scenario(sleep(lease_duration() / 5)).await;
+        lease.renew_during(sleep(lease_duration() / 5)).await;
         assert!(key.lease_age().unwrap() < lease_duration() / 2);
     }
 }
