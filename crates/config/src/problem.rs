@@ -54,7 +54,7 @@ impl KeyPath {
     }
 
     /// Returns the path of the enclosing table, or `None` for the root.
-    pub fn parent(&self) -> Option<Self> {
+    pub fn above(&self) -> Option<Self> {
         let (_, above) = self.0.split_last()?;
         Some(Self(above.to_vec()))
     }
@@ -104,7 +104,7 @@ pub struct Problem {
     /// The 1-based line number in the file.
     pub line: Option<usize>,
     /// The description of the problem.
-    pub message: String,
+    pub what: String,
     /// Advice on how to fix the problem.
     pub hint: Option<String>,
 }
@@ -124,7 +124,7 @@ impl Problem {
             severity: Severity::Error,
             path,
             line: None,
-            message,
+            what: message,
             hint,
         }
     }
@@ -148,7 +148,7 @@ impl Problem {
     /// Turns a warning of a certain failure into an error. `check` and the API's writes reject such a setting, but it must still
     /// load, because earlier releases accepted it.
     pub fn escalate(&mut self) {
-        if self.message.starts_with(CERTAIN_FAILURE) {
+        if self.what.starts_with(CERTAIN_FAILURE) {
             self.severity = Severity::Error;
         }
     }
@@ -174,7 +174,7 @@ impl fmt::Display for Problem {
         if !self.path.keys().is_empty() {
             write!(f, "{}: ", self.path)?;
         }
-        f.write_str(&self.message)
+        f.write_str(&self.what)
     }
 }
 
@@ -187,7 +187,7 @@ pub struct Problems {
 
 impl Problems {
     /// Creates an empty list of problems for `file`.
-    pub fn for_file(file: &Path) -> Self {
+    pub fn of(file: &Path) -> Self {
         Self {
             file: file.to_owned(),
             list: Vec::new(),
@@ -197,7 +197,7 @@ impl Problems {
     /// Returns an empty list of problems for the same file.
     #[must_use]
     pub fn none(&self) -> Self {
-        Self::for_file(&self.file)
+        Self::of(&self.file)
     }
 
     /// Adds a problem.
@@ -228,7 +228,7 @@ impl Problems {
         let errors = self.list.iter().filter(|p| p.severity == Severity::Error);
         let errors: HashSet<_> = errors.map(|problem| problem.path.clone()).collect();
         let is_new = |problem: &Problem| {
-            let mut above = std::iter::successors(Some(problem.path.clone()), KeyPath::parent);
+            let mut above = std::iter::successors(Some(problem.path.clone()), KeyPath::above);
             !above.any(|path| !path.keys().is_empty() && errors.contains(&path))
         };
         self.list.extend(later.list.into_iter().filter(is_new));
@@ -263,7 +263,7 @@ impl Problems {
                 "severity": problem.severity.to_string(),
                 "path": problem.path.to_string(),
                 "line": problem.line,
-                "what": problem.message,
+                "what": problem.what,
                 "hint": problem.hint,
             })
         };

@@ -19,7 +19,7 @@ impl From<Problem> for Finding {
     fn from(problem: Problem) -> Self {
         Self {
             field: problem.path.to_string(),
-            message: problem.message,
+            message: problem.what,
             hint: problem.hint,
         }
     }

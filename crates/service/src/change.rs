@@ -40,7 +40,7 @@ impl ProblemPolicy for ReloadPolicy<'_> {
             }
             // Only new warnings about the file are logged. `check` prints all of them.
             StartStage::Configuration => {
-                let identity = |problem: &Problem| (problem.path.clone(), problem.message.clone());
+                let identity = |problem: &Problem| (problem.path.clone(), problem.what.clone());
                 let known: HashSet<_> = self.problems_before.iter().map(identity).collect();
                 let new = found
                     .iter()

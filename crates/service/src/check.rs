@@ -89,7 +89,7 @@ impl ProblemPolicy for CheckPolicy {
 
 /// Adds problems to `all`. A secret that was not read because of `--offline` is only a note.
 fn add_found(all: &mut Problems, mut found: Problems) {
-    let is_unasked = |problem: &Problem| problem.message.ends_with(OFFLINE);
+    let is_unasked = |problem: &Problem| problem.what.ends_with(OFFLINE);
     for unasked in found.iter().filter(|problem| is_unasked(problem)) {
         let note = Problem {
             severity: Severity::Note,
@@ -126,7 +126,7 @@ pub fn check_role(file: &Path, reach: CheckScope, role: Role) -> Problems {
         running: None,
     };
     let mut collect = CheckPolicy {
-        problems: Problems::for_file(file),
+        problems: Problems::of(file),
         lacks_plugins: false,
     };
     let mut fetched = AwsEnvironment::text_of(file);

@@ -109,7 +109,7 @@ pub fn load(file: &Path, environment: &impl Environment) -> Result<LoadedConfig,
 /// paths in the text are then resolved against the working directory. To read a file that has such a name, write
 /// `./env:NAME`.
 pub fn read(file: &Path, environment: &impl Environment) -> Result<LoadedConfig, Problems> {
-    let mut problems = Problems::for_file(file);
+    let mut problems = Problems::of(file);
     let Some((document, config)) = Document::read::<Config>(file, environment, &mut problems)
     else {
         return Err(problems);

@@ -68,22 +68,18 @@ mod tests {
         left_out.queue.max_message = Size(256 << 10);
         let left_out = contradiction(&left_out).unwrap();
         assert_eq!(
-            (left_out.severity, left_out.message),
-            (Severity::Note, smaller_queue.message)
+            (left_out.severity, left_out.what),
+            (Severity::Note, smaller_queue.what)
         );
         assert_eq!(problem_for(700_000, 1 << 20), None, "any body fits");
         let problem = problem_for(2 << 20, 256 << 10).unwrap();
         assert_eq!(problem.severity, Severity::Warning);
         let numbers = ["2097152", "262144", "12288", "249856", "187392"];
         for number in numbers {
-            assert!(
-                problem.message.contains(number),
-                "{number}: {}",
-                problem.message
-            );
+            assert!(problem.what.contains(number), "{number}: {}", problem.what);
         }
         let problem = problem_for(1_000_000, 1 << 20).unwrap();
         assert_eq!(problem.severity, Severity::Note);
-        assert!(problem.message.contains("777216"), "{}", problem.message);
+        assert!(problem.what.contains("777216"), "{}", problem.what);
     }
 }

@@ -107,7 +107,7 @@ impl SourceFilter {
 
 fn open(file: &ConfigFile) -> Result<HistoryStore, AdminClientError> {
     let Some(settings) = running_history(&file.config)? else {
-        let mut problems = Problems::for_file(&file.config);
+        let mut problems = Problems::of(&file.config);
         let problem = Problem::error(KeyPath::new(&["history"]), "the history is off");
         problems.add(problem.hint("add a [history] section; events are recorded from then on"));
         return Err(AdminClientError::Config(problems));

@@ -143,7 +143,7 @@ fn write(template: &Template<'_>) -> Result<Vec<FileOutcome>, String> {
                     .hint
                     .as_ref()
                     .map_or_else(String::new, |hint| format!("\nhint: {hint}"));
-                format!("{flag}: {}{hint}", problem.message)
+                format!("{flag}: {}{hint}", problem.what)
             });
         return Err(errors.collect::<Vec<_>>().join("\n"));
     }

@@ -14,3 +14,13 @@ mod af32e6d;
 #[rustfmt::skip]
 #[path = "../../compatibility/75e5b73/api/mod.rs"]
 mod release_75e5b73;
+
+/// The API exposes these items of `hookgate-config`, which `make semver` does not see.
+fn problems_of(path: &std::path::Path) {
+    let problems = hookgate_consumer::config::load(path).err().unwrap();
+    for problem in problems.iter() {
+        let _: (&String, &Option<String>, Option<usize>) =
+            (&problem.what, &problem.hint, problem.line);
+        let _ = (&problem.severity, problem.path.keys(), problem.path.above());
+    }
+}

@@ -106,7 +106,7 @@ mod tests {
     #[test]
     fn the_type_of_a_key_decides_whether_it_gets_a_warning() {
         let text = "time = '1M'\nsize = '1M'\nname = '1M'\nretention = '1h'\nlist = [{ rate = '6/M' }, { retention = '59m' }]";
-        let mut problems = Problems::for_file("file".as_ref());
+        let mut problems = Problems::of("file".as_ref());
         check::<Keys>(
             DeTable::parse(text).unwrap().get_ref(),
             &mut Vec::new(),

@@ -12,7 +12,7 @@ fn provider(manifest_fields: &str) -> ProviderFacts {
 
 fn source() -> SourceSettings {
     let config = toml::from_str("tenants.acme.sources.s.plugin = 'p'").unwrap();
-    let mut problems = crate::Problems::for_file("hookgate.toml".as_ref());
+    let mut problems = crate::Problems::of("hookgate.toml".as_ref());
     let settings = crate::validate::validate(config, "".as_ref(), &mut problems);
     settings.sources[0].clone()
 }

@@ -143,7 +143,7 @@ fn months_and_short_retentions_get_warnings_but_sizes_and_text_do_not() {
     let mut paths: Vec<_> = problems
         .iter()
         .filter(|problem| {
-            problem.message.contains("months") || problem.message.contains("less than an hour")
+            problem.what.contains("months") || problem.what.contains("less than an hour")
         })
         .map(|problem| problem.path.to_string())
         .collect();

@@ -97,8 +97,8 @@ mod tests {
         ] {
             let problem = problem_for(url).unwrap_or_else(|| panic!("{url:?} passes"));
             assert_eq!(problem.severity, Severity::Warning, "{url:?}");
-            assert!(problem.message.contains(expected), "{url:?}: {problem}");
-            assert!(!problem.message.contains("hooks"), "{problem}");
+            assert!(problem.what.contains(expected), "{url:?}: {problem}");
+            assert!(!problem.what.contains("hooks"), "{problem}");
         }
     }
 

@@ -68,7 +68,7 @@ struct GatewayFile {
 impl GatewayFile {
     /// Reads the file, and ignores its problems.
     fn read(path: &Path) -> Option<Self> {
-        Some(Document::read(path, &ProcessEnvironment, &mut Problems::for_file(path))?.1)
+        Some(Document::read(path, &ProcessEnvironment, &mut Problems::of(path))?.1)
     }
 
     /// Separates the gateway's own sections from those that a `worker.toml` has too.

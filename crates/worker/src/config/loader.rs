@@ -98,7 +98,7 @@ impl<'a> Loader<'a> {
         path: &Path,
         make: impl FnOnce(F, &mut Loader<'_>) -> Option<T>,
     ) -> Result<Loaded<T>, Problems> {
-        let mut problems = Problems::for_file(path);
+        let mut problems = Problems::of(path);
         let Some((document, file)) = Document::read(path, &ProcessEnvironment, &mut problems)
         else {
             return Err(problems);
