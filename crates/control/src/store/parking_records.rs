@@ -54,6 +54,7 @@ impl ControlStore {
         })
     }
 
+    /// Like the embedded queue's record, damaged records count as missing.
     fn parking_records(&self) -> Result<BTreeMap<String, ParkingRecord>> {
         let mut rows = self.database.query("SELECT parking_ids FROM {head}", &[])?;
         let row = rows.pop().ok_or(ControlLoss::Incomplete)?;

@@ -73,7 +73,10 @@ pub fn accept_parking_loss(pair: &StorePair) -> Result<Vec<String>, IdentityErro
         if let Some(record) = pair.control_record() {
             return match pair.compare_with_control(&record, &store, false).await {
                 Err(IdentityError::Mismatch { .. }) => {
-                    record.replace(record.get().await?, None).await?;
+                    // A worker with the previous store may change the record meanwhile.
+                    while let Some(recorded) = record.get().await?
+                        && !record.replace(Some(recorded), None).await?
+                    {}
                     Ok(vec![
                         "the next start uses the parking store that is there now".into(),
                     ])

@@ -80,8 +80,9 @@ impl StoreComparison {
                 "the parking store has changed from {} to {}: events that remain in the previous store are not delivered",
                 recorded.location, self.location
             )),
-            Some(recorded) if recorded.generation > self.parking.generation => warnings.push(
-OLDER_PARKING.into()            ),
+            Some(recorded) if recorded.generation > self.parking.generation => {
+                warnings.push(OLDER_PARKING.into());
+            }
             _ => {}
         }
         if self.used_sequence() > self.sequence {
