@@ -75,7 +75,7 @@ fn the_documented_metrics_match_the_code() {
     let mut page = String::from(
         "# Metrics\n\n\
          <!-- Generated from the help texts in crates/telemetry/src/. After changing them, run:\n     \
-         UPDATE=1 make test FILTER=list_of_metrics -->\n\n\
+         UPDATE=1 make test FILTER=documented_metrics -->\n\n\
          The gateway serves these metrics at `/metrics` on its admin listener, in the OpenMetrics text format.\n\
          In that output, counter names end in `_total`, and histogram names end in \
          `_bucket`, `_sum` and `_count`.\n\n\
