@@ -36,8 +36,8 @@ def units(path):
 
 demo, tests = units(sys.argv[1]), units(sys.argv[2])
 known = {digest for _, digest in tests}
-# The workspace crates may differ. Building the programs twice takes only seconds.
-other = [unit for unit, digest in demo if digest not in known and not unit["pkg_id"].startswith("path+")]
+# The programs themselves may differ. Building them twice takes only seconds.
+other = [unit for unit, digest in demo if digest not in known and unit["target"]["kind"] != ["bin"]]
 print(f"the programs' build has {len(demo)} crates; the tests would recompile {len(other)} of them")
 if other:
     features = {}

@@ -27,4 +27,5 @@ pub mod rejects;
 pub mod sender;
 pub mod spill;
 pub mod tenants;
+#[cfg(any(test, feature = "testing"))]
 pub mod testing;
