@@ -39,6 +39,7 @@ mod singleflight;
 mod spill;
 mod timing;
 mod two_step;
+mod unsettled;
 mod unstable_ids;
 mod uploads;
 

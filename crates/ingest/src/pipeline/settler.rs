@@ -5,13 +5,12 @@
 //! unsettled claim is safe: at worst, a later delivery takes it over and sends the event again.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use dashmap::DashMap;
 use futures_util::future::join_all;
 use hookgate_backend::Backend;
-use hookgate_backend::store::{Claim, ClaimStore, Replication, Settlement, StoreError};
+use hookgate_backend::store::{ClaimStore, Replication, Settlement, StoreError};
 use hookgate_telemetry::Step;
 use tokio::time::{Instant, timeout};
 
@@ -19,6 +18,7 @@ use super::acceptor::{Acceptor, StepResult};
 use super::event::PendingEvent;
 use super::identify::Recurrence;
 use super::timing::Backoff;
+use super::unsettled::PendingSettlement;
 use crate::tenants::{ClaimOutage, Source};
 
 /// The maximum number of pending settlements, at about 500 bytes each. Further failed settlements are not retried.
@@ -29,35 +29,6 @@ const RETRY_CONCURRENCY: usize = 16;
 
 /// How long pending settlements are still retried during a graceful shutdown.
 pub(super) const DRAIN: Duration = Duration::from_secs(30);
-
-/// The settlements that are waiting to be retried, by claim key.
-#[derive(Default)]
-pub(super) struct PendingSettlements {
-    table: DashMap<String, PendingSettlement>,
-    /// True while a task retries the settlements.
-    is_retrying: AtomicBool,
-    /// True once a graceful shutdown has started.
-    pub(super) is_draining: AtomicBool,
-}
-
-#[derive(Clone)]
-struct PendingSettlement {
-    claim: Claim,
-    until: Instant,
-}
-
-impl PendingSettlements {
-    /// Returns the claim that is waiting to be written for `key`, if there is one.
-    fn find(&self, key: &str) -> Option<Claim> {
-        self.table.get(key).map(|waiting| waiting.claim.clone())
-    }
-
-    /// Removes a settlement, unless a newer settlement of the same event has replaced it.
-    fn remove(&self, key: &str, claim: &Claim) {
-        self.table
-            .remove_if(key, |_, waiting| waiting.claim.token == claim.token);
-    }
-}
 
 impl<B: Backend> Acceptor<B> {
     /// Records in the claim store that the message is in the queue. If that fails, schedules retries in the background.
@@ -121,7 +92,7 @@ impl<B: Backend> Acceptor<B> {
             if self.unsettled.is_draining.load(Ordering::SeqCst) {
                 drain.get_or_insert_with(|| Instant::now() + DRAIN.min(self.timing.settle_for));
             }
-            self.round(store, drain).await;
+            self.retry_once(store, drain).await;
             if self.unsettled.table.is_empty() {
                 self.unsettled.is_retrying.store(false, Ordering::SeqCst);
                 // Check again: a settlement that was added just before the flag was cleared relies on this task to
@@ -136,7 +107,7 @@ impl<B: Backend> Acceptor<B> {
     }
 
     /// Retries each pending settlement once, and abandons those whose deadline has passed.
-    async fn round(&self, store: &B::Store, drain: Option<Instant>) {
+    async fn retry_once(&self, store: &B::Store, drain: Option<Instant>) {
         let waiting = self.unsettled.table.iter();
         let waiting: Vec<_> = waiting
             .map(|entry| (entry.key().clone(), entry.value().clone()))
