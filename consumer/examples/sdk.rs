@@ -5,14 +5,10 @@ use std::io::Write as _;
 use aws_smithy_http_client::tls::{Provider::Rustls, rustls_provider::CryptoMode::Ring};
 use tokio::time::{Duration, sleep, timeout};
 
-/// Does your work. An `idempotency_key` (idempotency key) may repeat: store it in a unique column, in the same transaction.
-fn handle(idempotency_key: &str, kind: &str, body: &[u8]) -> std::io::Result<()> {
+/// Does your work. An `effect` (idempotency key) may repeat: store it in a unique column, in the same transaction.
+fn handle(effect: &str, kind: &str, body: &[u8]) -> std::io::Result<()> {
     let text = String::from_utf8_lossy(body);
-    writeln!(
-        std::io::stdout(),
-        "{idempotency_key} {kind} {} {text}",
-        body.len()
-    )
+    writeln!(std::io::stdout(), "{effect} {kind} {} {text}", body.len())
 }
 
 async fn consume(sqs: &aws_sdk_sqs::Client, url: &str) -> anyhow::Result<()> {
@@ -25,7 +21,7 @@ async fn consume(sqs: &aws_sdk_sqs::Client, url: &str) -> anyhow::Result<()> {
         let context: serde_json::Value = serde_json::from_str(&context)?;
         anyhow::ensure!(context["v"] == 1, "upgrade the consumer");
         let older = format!("{source}/{id}~{}", context["generation"]);
-        let idempotency_key = context["effect"].as_str().map_or(older, str::to_owned);
+        let effect = context["effect"].as_str().map_or(older, str::to_owned);
         let text = message.body().unwrap_or_default().as_bytes();
         let body = match context["encoding"].as_str() {
             Some("base64") => data_encoding::BASE64.decode(text)?,
@@ -35,7 +31,7 @@ async fn consume(sqs: &aws_sdk_sqs::Client, url: &str) -> anyhow::Result<()> {
         let receipt = message.receipt_handle().unwrap_or_default();
         let hide = sqs.change_message_visibility().queue_url(url);
         let hide = hide.receipt_handle(receipt).visibility_timeout(60);
-        let mut work = tokio::task::spawn_blocking(move || handle(&idempotency_key, &kind, &body));
+        let mut work = tokio::task::spawn_blocking(move || handle(&effect, &kind, &body));
         loop {
             match timeout(Duration::from_secs(20), &mut work).await {
                 Ok(done) => break done??,

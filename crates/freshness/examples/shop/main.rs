@@ -58,7 +58,7 @@ impl TryFrom<String> for Customer {
 }
 
 impl Shop {
-    /// Commits a payment and returns its token. `idempotency_key` is the idempotency key: a payment is recorded once per key.
+    /// Commits a payment and returns its token. A payment is recorded once per idempotency key.
     async fn pay(&self, payment: &Payment, idempotency_key: Option<&str>) -> anyhow::Result<Token> {
         let mut client = self.replicas.primary().get().await?;
         let transaction = client.transaction().await?;
