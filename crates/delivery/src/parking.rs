@@ -185,7 +185,7 @@ impl ParkedTotals {
 
 /// A durable store for parked events and delivery progress.
 ///
-/// In the methods, `group` is an ordering key ([`Event::group`]), `idempotency_key` is an idempotency key
+/// In the methods, `group` is an ordering key ([`Event::group`]), `idempotency_key` identifies an event
 /// ([`Event::idempotency_key`]), and `now` is the time in milliseconds since the Unix epoch.
 ///
 /// # Cancel safety

@@ -97,7 +97,7 @@ pub trait BacklogStore: ParkedStore {
     /// Returns unused space to the file system until it is dropped. A database server does that by itself.
     async fn reclaim_space(&self) {}
 
-    /// Reads the state of a key, and the progress of the event with the idempotency key `idempotency_key`.
+    /// Reads the state of a key, and the progress of the event with this idempotency key.
     async fn lookup(&self, key: &str, idempotency_key: &str) -> Result<KeyLookup, ParkingError>;
 
     /// Returns a key's records, in the order of their destinations.
