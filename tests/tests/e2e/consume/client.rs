@@ -40,6 +40,16 @@ impl Consumer {
         }
     }
 
+    /// Sets the `maxReceiveCount` that the Terraform in infra/ sets for a worker. The long poll of a killed worker uses a receive.
+    pub async fn raise_receive_limit(&self) {
+        let policy = serde_json::json!({ "deadLetterTargetArn": self.dead().arn().await, "maxReceiveCount": 100 });
+        let set = self.sqs.set_queue_attributes().queue_url(&self.url);
+        set.attributes("RedrivePolicy".into(), policy.to_string())
+            .send()
+            .await
+            .unwrap();
+    }
+
     /// Prepares a receive request that asks for all attributes and uses a visibility timeout longer than any test.
     pub fn receiving(&self, max: i32) -> ReceiveMessageFluentBuilder {
         let receive = self.sqs.receive_message().queue_url(&self.url);

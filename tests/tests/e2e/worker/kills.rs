@@ -79,14 +79,7 @@ async fn a_kill_repeats_at_most_the_event_in_flight_of_each_key_on_the_embedded_
 #[tokio::test]
 async fn a_kill_repeats_at_most_the_event_in_flight_of_each_key_on_sqs() {
     let consumed = QueueSite::on_sqs("").await;
-    // Use the `maxReceiveCount` that the Terraform in infra/ sets for a worker.
-    let queue = consumed.consumer();
-    let policy = serde_json::json!({ "deadLetterTargetArn": queue.dead().arn().await, "maxReceiveCount": 100 });
-    let set = queue.sqs.set_queue_attributes().queue_url(queue.url);
-    set.attributes("RedrivePolicy".into(), policy.to_string())
-        .send()
-        .await
-        .unwrap();
+    consumed.consumer().raise_receive_limit().await;
     killed_everywhere(consumed).await;
 }
 

@@ -8,6 +8,7 @@ use hookgate_tests::poll::{DEADLINE, until_within};
 use tokio::process::Command;
 
 use super::*;
+use crate::consume::client::Consumer;
 use crate::remote::site::{RemoteSite, StoreKind, emulator};
 use crate::worker::create_table;
 
@@ -29,6 +30,10 @@ impl Installation {
         let remote = RemoteSite::new(StoreKind::DynamoDb)
             .await
             .with_long_timeouts();
+        let address = ([127, 0, 0, 1], emulator().port()).into();
+        let mut queue = Consumer::new(address, &remote.account, "secret");
+        queue.url = queue.url.replace("000000000000", &remote.account);
+        queue.raise_receive_limit().await;
         let database = Postgres::shared().database().await.unwrap();
         let application = Application::start().await;
         let sections = format!(
