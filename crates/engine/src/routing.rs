@@ -293,7 +293,7 @@ impl<D: Deliver> Routing<D> {
         self.route_of(event.tenant, event.source, event.kind)
     }
 
-    /// Like [`Self::route`], for an event with these attributes.
+    /// Routes an event with these attributes.
     pub fn route_of(&self, tenant: &str, source: &str, kind: &str) -> Option<Vec<&str>> {
         route::select(self.matching(tenant, source, kind).map(|(route, _)| route))
     }

@@ -60,7 +60,7 @@ impl<T: Copy + Ord + Add<Duration, Output = T>> CircuitBreaker<T> {
         }
     }
 
-    /// Starts with a cooldown of `first`, which [grows](grown) after each failed probe, up to the original cooldown.
+    /// Starts with a cooldown of `first`, which [grows](grown_interval) after each failed probe, up to the original cooldown.
     #[must_use]
     pub fn starting_at(self, first: Duration) -> Self {
         Self {
