@@ -155,7 +155,7 @@ fn bodies_that_exhaust(plugin: &WasmPlugin, bodies: &[(&'static str, String)]) -
                 // The form has more fields than are allowed, so this rejection is expected.
                 Err(SampleError::Fault(PluginFault::TooCostly { .. })) => {}
                 Err(SampleError::Fault(fault)) => {
-                    found.push(format!("{description} as {media}: {fault}"))
+                    found.push(format!("{description} as {media}: {fault}"));
                 }
                 Ok(_) | Err(_) => {}
             }
