@@ -225,7 +225,8 @@ url = "https://orders.example.com/events"
 secrets = ["file:/secrets/ORDERS_SIGNING_SECRET"]
 [[routes]]
 to = ["orders"]
-' check --offline --config env:WORKER_CONFIG >"$work/said" 2>&1 && [ "$(cat "$work/said")" = ok ] ||
-    wrong "hookgate-worker rejects a worker.toml" "$work/said"
-ok "the check of hookgate-worker prints $(cat "$work/said")"
+' check --offline --config env:WORKER_CONFIG >"$work/said" 2>&1 && [ "$(tail -n1 "$work/said")" = ok ] &&
+    grep -q '^1 problem in ' "$work/said" && grep -q 'warning: parking: the parking store is on this machine' "$work/said" ||
+    wrong "hookgate-worker must accept a worker.toml, and warn only of its parking file" "$work/said"
+ok "the check of hookgate-worker warns only of the parking file"
 printf '%d passed, 0 failed\n' "$passed"
