@@ -172,7 +172,13 @@ async fn a_running_worker_reports_a_lost_parking_store_until_it_is_restored() {
     installation.first_start().await.kill().await.unwrap();
     let gateway = installation.serve().await;
     installation.delivers(&gateway).await;
-    let gauge_is = async |value| gateway.metric("worker_parking_lost").await.unwrap() == value;
+    let gauge_is = async |value| {
+        gateway
+            .metric("hookgate_worker_parking_lost")
+            .await
+            .unwrap()
+            == value
+    };
     installation.dump("hookgate").await;
     installation
         .database
