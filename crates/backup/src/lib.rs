@@ -98,7 +98,7 @@ pub enum BackupError {
     Check {
         /// The store's name.
         store: &'static str,
-        /// What the check found.
+        /// A description of the damage.
         reason: String,
     },
     /// The history could not be copied.

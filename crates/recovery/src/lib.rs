@@ -76,7 +76,7 @@ pub enum RecoveryError {
     Unavailable {
         /// The store's name.
         store: &'static str,
-        /// What prevents it.
+        /// The reason why the store is unavailable.
         reason: &'static str,
     },
     /// A store in the backup is damaged.
@@ -88,7 +88,7 @@ pub enum RecoveryError {
     DamagedBackup {
         /// The store's name.
         store: &'static str,
-        /// What the check found.
+        /// A description of the damage.
         reason: String,
     },
     /// Some stores already have files. Holds their names, and the suggested value of `--only`.

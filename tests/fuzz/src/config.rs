@@ -66,7 +66,7 @@ static PLUGIN: LazyLock<AnyName> = LazyLock::new(|| {
 
 fn check_problems(problems: &Problems) {
     let output = format!("{problems}\n{problems:?}");
-    assert!(!output.contains(PART), "a secret is told:\n{output}");
+    assert!(!output.contains(PART), "a secret leaked:\n{output}");
 }
 
 fn read(text: &[u8]) {
@@ -87,7 +87,7 @@ fn read(text: &[u8]) {
         };
         assert!(
             !unavailable.reason.contains(PART),
-            "a secret is told: {}",
+            "a secret leaked: {}",
             unavailable.reason
         );
     }

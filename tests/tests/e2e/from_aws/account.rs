@@ -166,7 +166,7 @@ impl Account {
         let readiness = gateway.readiness().await;
         assert!(
             !format!("{readiness}{}", self.log()).contains("hush"),
-            "a secret is told"
+            "a secret leaked"
         );
         readiness["ready"] == true
     }

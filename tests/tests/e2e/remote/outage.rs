@@ -96,7 +96,7 @@ async fn queue_is_broken(kind: StoreKind, plan: Plan) -> Option<String> {
         "{kind:?} {plan:?}: {rejected:?}"
     );
     // The gateway keeps working after the response, until it knows the result of the send or its lease expires.
-    until("nothing is at work any more", async || {
+    until("no event is still in flight", async || {
         let running = node.gateway.metric("hookgate_running_deliveries").await;
         running.expect("the metric") == 0
     })
