@@ -168,7 +168,11 @@ impl Replacement {
         let now = UNIX_EPOCH + Duration::from_millis(SystemClock.wall_ms());
         let time = humantime::format_rfc3339_seconds(now).to_string();
         let mut name = format!("{prefix}-{}", time.replace(['-', ':'], ""));
-        while changed.iter().any(|store| store.path.join(&name).exists()) {
+        while self
+            .stores
+            .iter()
+            .any(|store| store.path.join(&name).exists())
+        {
             name.push('+');
         }
         self.plan.originals = Some(name);

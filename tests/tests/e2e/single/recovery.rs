@@ -279,7 +279,18 @@ async fn a_parking_file_without_its_header_still_yields_its_events() {
     bytes[..4096].fill(0);
     fs::write(site.path().join(PARKING), bytes).unwrap();
     site.expect("serve", 1, "`hookgate repair`").await;
-    site.expect("repair", 0, "`hookgate parked retry`").await;
+    // An earlier repair of another store may have run in the same second.
+    for seconds in 0..60 {
+        let time = fs::metadata(site.path().join(PARKING)).unwrap().modified();
+        let time = humantime::format_rfc3339_seconds(
+            time.unwrap() + std::time::Duration::from_secs(seconds),
+        );
+        let time = time.to_string().replace(['-', ':'], "");
+        fs::create_dir(site.path().join(format!("data/damaged-{time}"))).unwrap();
+    }
+    let output = site.run("repair", 0).await;
+    assert!(output.contains("`hookgate parked retry`"), "{output}");
+    assert_eq!(output.matches("moved the previous").count(), 1, "{output}");
     let _gateway = site.serve().await;
     site.run("parked retry --key acme.orders.a", 0).await;
     application
