@@ -2,6 +2,8 @@
 
 use std::fmt;
 use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -16,9 +18,11 @@ use http_body_util::{BodyExt as _, Full, Limited};
 use opentelemetry::{Key, KeyValue};
 use opentelemetry_http::{HttpClient, HttpError};
 use opentelemetry_otlp::{WithExportConfig as _, WithHttpConfig as _};
+use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceResponse;
 use opentelemetry_sdk::Resource;
 use opentelemetry_sdk::error::OTelSdkResult;
 use opentelemetry_sdk::trace::{BatchSpanProcessor, SpanData, SpanExporter, SpanProcessor as _};
+use prost::Message as _;
 use tokio::runtime::Runtime;
 
 use crate::settings::TraceSettings;
@@ -41,7 +45,9 @@ pub(crate) fn processor(
         user_timeout: None,
         proxy: None,
     };
+    let rejected = Arc::default();
     let client = CollectorClient {
+        rejected: Arc::clone(&rejected),
         runtime: tokio::runtime::Builder::new_current_thread()
             .enable_all()
             .build()?,
@@ -54,7 +60,11 @@ pub(crate) fn processor(
         .with_http_client(client)
         .with_endpoint(&settings.url)
         .with_timeout(settings.timeout);
-    let mut processor = BatchSpanProcessor::builder(CountingExporter(exporter.build()?)).build();
+    let mut processor = BatchSpanProcessor::builder(CountingExporter {
+        inner: exporter.build()?,
+        rejected,
+    })
+    .build();
     processor.set_resource(&resource(service));
     Ok(processor)
 }
@@ -76,7 +86,11 @@ fn resource(service: &'static str) -> Resource {
         .build()
 }
 
-struct CountingExporter(opentelemetry_otlp::SpanExporter);
+struct CountingExporter {
+    inner: opentelemetry_otlp::SpanExporter,
+    /// The spans that the collector rejected in its latest response. The inner exporter does not return that number.
+    rejected: Arc<AtomicU64>,
+}
 
 /// The inner exporter would print its headers, which may contain credentials.
 impl fmt::Debug for CountingExporter {
@@ -88,13 +102,15 @@ impl fmt::Debug for CountingExporter {
 impl SpanExporter for CountingExporter {
     async fn export(&self, batch: Vec<SpanData>) -> OTelSdkResult {
         let count = batch.len() as u64;
-        self.0.export(batch).await?;
-        METRICS.exported.inc_by(count);
+        self.inner.export(batch).await?;
+        METRICS
+            .exported
+            .inc_by(count.saturating_sub(self.rejected.load(Relaxed)));
         Ok(())
     }
 
     fn set_resource(&mut self, resource: &Resource) {
-        self.0.set_resource(resource);
+        self.inner.set_resource(resource);
     }
 }
 
@@ -104,6 +120,7 @@ struct CollectorClient {
     client: PooledClient<Full<Bytes>>,
     timeout: Duration,
     outage: OutageLog,
+    rejected: Arc<AtomicU64>,
 }
 
 impl fmt::Debug for CollectorClient {
@@ -133,13 +150,23 @@ impl CollectorClient {
     }
 }
 
+fn rejected_spans(response: &Response<Bytes>) -> Option<u64> {
+    let response = ExportTraceServiceResponse::decode(&response.body()[..]).ok()?;
+    response.partial_success?.rejected_spans.try_into().ok()
+}
+
 #[async_trait::async_trait]
 impl HttpClient for CollectorClient {
     async fn send_bytes(&self, request: Request<Bytes>) -> Result<Response<Bytes>, HttpError> {
         let result = self
             .runtime
             .block_on(async { tokio::time::timeout(self.timeout, self.exchange(request)).await? });
+        let rejected = result.as_ref().ok().and_then(rejected_spans).unwrap_or(0);
+        self.rejected.store(rejected, Relaxed);
         match result.as_ref().map(Response::status) {
+            Ok(status) if status.is_success() && rejected > 0 => {
+                self.report_failure(&format!("the collector rejected {rejected} of the spans"));
+            }
             Ok(status) if status.is_success() => {
                 if let Some(failures) = self.outage.succeeded() {
                     tracing::info!(target: LOG_TARGET, failures, "spans are exported again");
@@ -149,5 +176,17 @@ impl HttpClient for CollectorClient {
             Err(error) => self.report_failure(&error_chain(&**error)),
         }
         result
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_partial_success_names_the_rejected_spans() {
+        for (body, expected) in [("\n\x02\x08\x03", Some(3)), ("", None), ("{}", None)] {
+            assert_eq!(rejected_spans(&Response::new(body.into())), expected);
+        }
     }
 }

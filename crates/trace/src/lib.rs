@@ -46,7 +46,12 @@ fn settings() -> Result<Option<TraceSettings>, String> {
 
 /// Returns a warning if the environment asks for tracing, but has an unusable value.
 pub fn problem() -> Option<String> {
-    settings().err()
+    settings().map_or_else(Some, |settings| ignored_values(&settings?))
+}
+
+fn ignored_values(settings: &TraceSettings) -> Option<String> {
+    let reasons = settings.ignored.join("; ");
+    (!reasons.is_empty()).then(|| format!("tracing uses a default: {reasons}"))
 }
 
 /// Turns tracing on if the environment asks for it. `service` is the default service name. A failure is only logged.
@@ -55,6 +60,9 @@ pub fn start(service: &'static str) -> FlushGuard {
         Ok(Some(settings)) => match export::processor(&settings, service) {
             Ok(processor) => {
                 tracing::info!(target: export::LOG_TARGET, ratio = settings.sampler.ratio, "tracing is on");
+                if let Some(warning) = ignored_values(&settings) {
+                    tracing::warn!(target: export::LOG_TARGET, "{warning}");
+                }
                 let _ = TRACER.set(Tracer {
                     sampler: settings.sampler,
                     processor,

@@ -44,7 +44,8 @@ pub(crate) struct Sampler {
 }
 
 impl Sampler {
-    fn read(variables: Variables<'_>) -> Result<Self, String> {
+    /// An unusable value is replaced by the default, as the OpenTelemetry specification requires.
+    fn read(variables: Variables<'_>, ignored: &mut Vec<String>) -> Self {
         let name = variables("OTEL_TRACES_SAMPLER")
             .unwrap_or("parentbased_always_on".into())
             .to_ascii_lowercase();
@@ -55,13 +56,22 @@ impl Sampler {
             "traceidratio" => variables("OTEL_TRACES_SAMPLER_ARG")
                 .map_or(Some(1.0), |text| text.parse().ok())
                 .filter(|ratio| (0.0..=1.0).contains(ratio))
-                .ok_or("OTEL_TRACES_SAMPLER_ARG must be a number from 0 to 1")?,
-            _ => return Err("OTEL_TRACES_SAMPLER must be `always_on`, `always_off` or `traceidratio`, optionally after `parentbased_`".into()),
+                .unwrap_or_else(|| {
+                    ignored.push("OTEL_TRACES_SAMPLER_ARG must be a number from 0 to 1".into());
+                    1.0
+                }),
+            _ => {
+                let names = "`always_on`, `always_off` or `traceidratio`";
+                ignored.push(format!(
+                    "OTEL_TRACES_SAMPLER must be {names}, optionally after `parentbased_`"
+                ));
+                return Self::read(&|_| None, ignored);
+            }
         };
-        Ok(Self {
+        Self {
             ratio,
             is_parent_based: root.is_some(),
-        })
+        }
     }
 }
 
@@ -70,6 +80,8 @@ pub(crate) struct TraceSettings {
     pub url: String,
     pub timeout: Duration,
     pub tls: ClientConfig,
+    /// The reasons why values were replaced by their defaults.
+    pub ignored: Vec<String>,
 }
 
 impl TraceSettings {
@@ -111,17 +123,21 @@ impl TraceSettings {
                 })
             },
         )?;
-        let timeout = parsed(
-            variables,
-            "TIMEOUT",
-            "a positive number of milliseconds",
-            |text| text.parse::<u32>().ok().filter(|ms| *ms > 0),
-        )?;
+        let timeout = parsed(variables, "TIMEOUT", "a number of milliseconds", |text| {
+            text.parse::<u32>().ok()
+        });
+        let mut ignored = Vec::from_iter(timeout.clone().err());
+        let timeout = match timeout.unwrap_or_default() {
+            // Zero means no limit, but a dead connection must not stop the export for good.
+            Some(0) => Duration::from_hours(1),
+            millis => Duration::from_millis(millis.unwrap_or(10_000).into()),
+        };
         Ok(Some(Self {
-            sampler: Sampler::read(variables)?,
+            sampler: Sampler::read(variables, &mut ignored),
             url: url(variables)?,
-            timeout: Duration::from_millis(timeout.unwrap_or(10_000).into()),
+            timeout,
             tls: client_config(variables)?,
+            ignored,
         }))
     }
 }
@@ -177,7 +193,7 @@ fn client_config(variables: Variables<'_>) -> Result<ClientConfig, String> {
 mod tests {
     use super::*;
 
-    /// Returns the collector's URL. `_` at the start of a name stands for `EXPORTER_OTLP_`.
+    /// Returns the collector's URL, followed by any warnings. `_` at the start of a name stands for `EXPORTER_OTLP_`.
     fn read(pairs: &str) -> Result<Option<String>, String> {
         let variables = |name: &str| {
             let prefix = name.replace("OTEL_", "").replace("EXPORTER_OTLP", "") + "=";
@@ -185,7 +201,8 @@ mod tests {
                 .split(' ')
                 .find_map(|pair| Some(pair.strip_prefix(&prefix)?.to_owned()))
         };
-        Ok(TraceSettings::read(&variables)?.map(|settings| settings.url))
+        Ok(TraceSettings::read(&variables)?
+            .map(|settings| settings.url + &settings.ignored.concat()))
     }
 
     #[test]
@@ -198,6 +215,7 @@ mod tests {
                 "TRACES_EXPORTER=OTLP",
                 Some("http://localhost:4318/v1/traces"),
             ),
+            ("_ENDPOINT=http://a _TIMEOUT=0", Some("http://a/v1/traces")),
             ("_ENDPOINT=http://a/b/", Some("http://a/b/v1/traces")),
             (
                 "_ENDPOINT=http://a _TRACES_ENDPOINT=https://b/c",
@@ -218,16 +236,28 @@ mod tests {
     }
 
     #[test]
+    fn an_unusable_sampler_or_timeout_is_only_a_warning() {
+        for pairs in [
+            "_TIMEOUT=hidden",
+            "TRACES_SAMPLER=hidden",
+            "TRACES_SAMPLER_ARG=NaN TRACES_SAMPLER=traceidratio",
+        ] {
+            let text = read(&format!("{pairs} TRACES_EXPORTER=otlp"))
+                .unwrap()
+                .unwrap();
+            let name = pairs.split('=').next().unwrap();
+            assert!(text.contains(name) && !text.contains("hidden"), "{text}");
+        }
+    }
+
+    #[test]
     fn an_error_names_the_variable_and_not_its_value() {
         for pairs in [
             "_ENDPOINT=http://a:hidden@b",
             "_ENDPOINT=hidden:4318",
             "_TRACES_PROTOCOL=hidden",
             "_HEADERS=Authorization:hidden",
-            "_TIMEOUT=10s",
             "_CERTIFICATE=hidden",
-            "TRACES_SAMPLER=hidden",
-            "TRACES_SAMPLER_ARG=NaN TRACES_SAMPLER=traceidratio",
         ] {
             let error = read(&format!("{pairs} TRACES_EXPORTER=otlp")).unwrap_err();
             assert!(
