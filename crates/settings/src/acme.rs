@@ -68,6 +68,17 @@ impl Acme {
                 "omit this key to use Let's Encrypt",
             );
         }
+        if self.external_account_id.is_some() != self.external_account_key.is_some() {
+            error(
+                "external_account_key",
+                "this key and `external_account_id` must be set together",
+                "the certificate authority issues both",
+            );
+        }
+        let key = self
+            .external_account_key
+            .as_ref()
+            .map(|key| key.below(directory));
         let data = backend
             .store
             .directory()
@@ -81,6 +92,7 @@ impl Acme {
                 .certificate_authorities
                 .as_ref()
                 .map(|path| directory.join(path)),
+            external_account: self.external_account_id.clone().zip(key),
             path: self
                 .path
                 .as_ref()
@@ -103,6 +115,12 @@ pub(super) fn problems(
             .err()
             .map(|message| Problem::error(section().then("certificate_authorities"), message)),
     );
+    if let Err(message) = acme.external_account_key() {
+        problems.push(Problem::error(
+            section().then("external_account_key"),
+            message,
+        ));
+    }
     if settings.listen.port() != 443 || settings.listen.ip().is_loopback() {
         problems.push(Problem::note(
             section(),

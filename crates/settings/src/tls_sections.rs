@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 
+use hookgate_config::secret::SecretRef;
 use serde::Deserialize;
 
 /// A further [certificate](../guides/network.md), which a client gets if it asks for one of the certificate's DNS names (SNI).
@@ -27,6 +28,10 @@ pub(crate) struct Acme {
     pub directory_url: Option<String>,
     /// A PEM file with the certificate authorities that verify the ACME server. Default: the system's.
     pub certificate_authorities: Option<PathBuf>,
+    /// The key id, for an authority that requires an external account binding. Default: none.
+    pub external_account_id: Option<String>,
+    /// The MAC key of that binding in base64url, as `env:NAME` or `file:PATH`. Default: none.
+    pub external_account_key: Option<SecretRef>,
     /// The directory for the account and the certificate. Default: `acme` in the embedded database's directory, or `"data/acme"`.
     pub path: Option<PathBuf>,
 }

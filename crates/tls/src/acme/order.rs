@@ -3,70 +3,29 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
-use futures_util::future::BoxFuture;
-use hookgate_net::address::FilteringResolver;
-use hookgate_net::client::{ClientOptions, PooledClient};
-use hookgate_net::proxy::Proxy;
 use hookgate_net::tls;
-use http::header::USER_AGENT;
-use http::{HeaderValue, Request};
-use http_body_util::Limited;
 use instant_acme::{
-    Account, AuthorizationStatus, BodyWrapper, BytesResponse, ChallengeType, Error, HttpClient,
-    Identifier, NewAccount, NewOrder, Order, OrderStatus, RetryPolicy,
+    Account, AuthorizationStatus, CertificateIdentifier, ChallengeType, Error, Identifier,
+    NewAccount, NewOrder, Order, OrderStatus, RetryPolicy,
 };
 use rcgen::{CertificateParams, CustomExtension, KeyPair};
 use rustls::sign::CertifiedKey;
 use zeroize::Zeroizing;
 
+use super::client::AcmeClient;
 use super::{AcmeError, AcmeSettings, storage};
 use crate::listener::CertificateSet;
 
-/// The maximum size of a response, in bytes.
-const MAX_RESPONSE: usize = 1 << 20;
-
 const POLLING: RetryPolicy = RetryPolicy::new().timeout(Duration::from_mins(2));
-
-#[derive(Clone)]
-struct AcmeClient(PooledClient<BodyWrapper<Bytes>>);
-
-impl HttpClient for AcmeClient {
-    fn request(
-        &self,
-        mut request: Request<BodyWrapper<Bytes>>,
-    ) -> BoxFuture<'static, Result<BytesResponse, Error>> {
-        request.headers_mut().insert(
-            USER_AGENT,
-            HeaderValue::from_static(concat!("hookgate/", env!("CARGO_PKG_VERSION"))),
-        );
-        let response = self.0.request(request);
-        Box::pin(async {
-            let response = response.await.map_err(|error| Error::Other(error.into()))?;
-            Ok(response.map(|body| Limited::new(body, MAX_RESPONSE)).into())
-        })
-    }
-}
 
 /// Returns a new key and its certificate chain, in PEM format.
 pub(super) async fn certificate(
     settings: &AcmeSettings,
-    proxy: Option<Proxy>,
+    client: &AcmeClient,
+    replaced: Option<CertificateIdentifier<'_>>,
     listener: &CertificateSet,
 ) -> Result<Zeroizing<String>, AcmeError> {
-    let options = ClientOptions {
-        tls: tls::client_config(settings.roots()?),
-        https_only: true,
-        connect_timeout: Some(Duration::from_secs(10)),
-        idle_timeout: Duration::from_secs(5),
-        user_timeout: None,
-        proxy,
-    };
-    let mut order = new_order(
-        settings,
-        AcmeClient(options.build(FilteringResolver::unfiltered())),
-    )
-    .await?;
+    let mut order = new_order(settings, client, replaced).await?;
     let mut authorizations = order.authorizations();
     while let Some(mut authorization) = authorizations.next().await.transpose()? {
         if authorization.status == AuthorizationStatus::Pending {
@@ -92,14 +51,21 @@ pub(super) async fn certificate(
 }
 
 /// Starts an order with the stored account, or with a new account if the server does not accept that one.
-async fn new_order(settings: &AcmeSettings, client: AcmeClient) -> Result<Order, AcmeError> {
+async fn new_order(
+    settings: &AcmeSettings,
+    client: &AcmeClient,
+    replaced: Option<CertificateIdentifier<'_>>,
+) -> Result<Order, AcmeError> {
     let identifiers: Vec<_> = settings
         .domains
         .iter()
         .cloned()
         .map(Identifier::Dns)
         .collect();
-    let order = NewOrder::new(&identifiers);
+    let mut order = NewOrder::new(&identifiers);
+    if let Some(replaced) = replaced {
+        order = order.replaces(replaced);
+    }
     let builder = || Account::builder_with_http(Box::new(client.clone()));
     let stored = storage::read(storage::account_path(settings)).await;
     if let Some(credentials) = stored.and_then(|json| serde_json::from_slice(&json).ok()) {
@@ -128,15 +94,16 @@ async fn new_order(settings: &AcmeSettings, client: AcmeClient) -> Result<Order,
         terms_of_service_agreed: true,
         only_return_existing: false,
     };
+    let binding = settings.external_account_key()?;
     let (account, credentials) = builder()
-        .create(&account, settings.directory_url.clone(), None)
+        .create(&account, settings.directory_url.clone(), binding.as_ref())
         .await?;
     storage::write(
         storage::account_path(settings),
         serde_json::to_string(&credentials)?.into(),
     )
     .await?;
-    Ok(account.new_order(&order).await?)
+    Ok(account.new_order(&NewOrder::new(&identifiers)).await?)
 }
 
 /// Returns the self-signed certificate that responds to a challenge.

@@ -26,6 +26,10 @@ pub(super) fn certificate_path(settings: &AcmeSettings) -> PathBuf {
     directory(settings).join("certificate.pem")
 }
 
+pub(super) fn backoff_path(settings: &AcmeSettings) -> PathBuf {
+    directory(settings).join("backoff.json")
+}
+
 /// Returns `None` if the file cannot be read.
 pub(super) async fn read(path: PathBuf) -> Option<Zeroizing<Vec<u8>>> {
     tokio::task::spawn_blocking(|| fs::read(path))

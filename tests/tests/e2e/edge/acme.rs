@@ -7,6 +7,8 @@ use hookgate_tests::poll::until;
 use super::pki::presented;
 use super::*;
 
+const BINDING_KEY: &str = "the-key-of-an-external-account-for-the-tests";
+
 struct Pebble {
     /// The root of the certificates that it issues, in PEM.
     root: String,
@@ -14,7 +16,7 @@ struct Pebble {
 }
 
 /// Starts Pebble with a certificate lifetime in seconds, and creates a site that orders from it.
-async fn start(lifetime: u32) -> (AppSite, Pebble) {
+async fn start(lifetime: u32, requires_binding: bool) -> (AppSite, Pebble) {
     let [ingress, acme, management, dns, dns_management] = std::array::from_fn(|_| free_address());
     let settings = format!(
         "server.acme = {{ domains = ['{HOST}'], email = 'ops@example.test', \
@@ -32,6 +34,8 @@ async fn start(lifetime: u32) -> (AppSite, Pebble) {
         "httpPort": ingress.port(),
         "tlsPort": ingress.port(),
         "certificateValidityPeriod": lifetime,
+        "externalAccountBindingRequired": requires_binding,
+        "externalAccountMACKeys": { "one": BINDING_KEY },
     }});
     write(&site, "pebble.json", &config.to_string());
     // This DNS server resolves every name to 127.0.0.1.
@@ -77,7 +81,7 @@ impl Pebble {
 
 #[tokio::test]
 async fn a_certificate_is_ordered_and_reused_until_the_domains_change() {
-    let (site, pebble) = start(90 * 86_400).await;
+    let (site, pebble) = start(90 * 86_400, false).await;
     assert_contains(&site.run("check").await, "443");
     let gateway = site.serve().await;
     pebble.certifies(&gateway, HOST).await;
@@ -125,8 +129,11 @@ async fn a_certificate_is_ordered_and_reused_until_the_domains_change() {
 }
 
 #[tokio::test]
-async fn a_certificate_is_renewed_without_a_restart() {
-    let (site, pebble) = start(15).await;
+async fn a_certificate_of_an_external_account_is_renewed_without_a_restart() {
+    let (site, pebble) = start(15, true).await;
+    write(&site, "binding.key", &format!("{BINDING_KEY}\r\n"));
+    let binding = "external_account_id = 'one', external_account_key = 'file:binding.key'";
+    edit(&site, "email =", &format!("{binding}, email ="));
     let gateway = site.serve().await;
     pebble.certifies(&gateway, HOST).await;
     let current = async || presented(&pebble.root, gateway.ingress, HOST).await;
@@ -142,7 +149,7 @@ async fn a_certificate_is_renewed_without_a_restart() {
 
 #[tokio::test]
 async fn an_unreachable_authority_is_reported_and_the_gateway_keeps_running() {
-    let (site, pebble) = start(3600).await;
+    let (site, pebble) = start(3600, false).await;
     drop(pebble);
     site.run("check").await;
     let gateway = site.serve().await;
