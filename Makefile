@@ -140,6 +140,7 @@ bench: backends plugins ## Measure throughput, latency and tenant isolation (pri
 	@$(OPTIMIZED)/ladder postgres $(OPTIMIZED)/hookgate $(OPTIMIZED)/hookgate-worker
 	@$(OPTIMIZED)/ladder hot-row $(OPTIMIZED)/hookgate $(OPTIMIZED)/hookgate-worker
 	cargo bench $(CARGO_FLAGS) --profile $(BENCH_PROFILE) -p hookgate-freshness --bench cost
+	@unshare --map-root-user --mount $(OPTIMIZED)/ladder noisy-tenant $(OPTIMIZED)/hookgate 120
 
 bench-compare: setup ## Compare the speed of the working tree with a commit: REV=main ROUNDS=5 (two release builds)
 	@tests/bench/compare.sh "$(REV)" $(ROUNDS)

@@ -31,14 +31,14 @@ scenario('no page has a serious accessibility violation, in either theme or on a
   await signInAs();
   await finds('', 'initech/app');
   const [{ delivery, tenant }] = (await sample.api('GET', 'events?state=parked')).items;
-  await sample.api('POST', 'tenants/acme/replays', { filter: { state: 'parked' } });
+  const replay = await sample.api('POST', 'tenants/acme/replays', { filter: { state: 'parked' } });
   await finds('/tenants/acme/replays', 'failed');
   await sample.api('PUT', 'tenants/new', {});
   await sample.api('PUT', 'plugins/shop', { v: 1, name: 'shop', version: '1', of: 'hmac', options: { header: 'X-Signature' } });
   await sample.api('PUT', 'tenants/acme/destinations/signed', { url: 'https://example.com/', secrets: [`whsec_${btoa('a key of thirty-two bytes length')}`], secret_headers: { 'x-key': 'k' } });
   const forms = ['/new-source?search=s', '/new-source?provider=stripe', '/sources/orders/edit', '/sources/orders/rotate?secret=secret', '/destinations/signed/edit', '/routes/all/edit', '/new-destination?kind=kafka', '/new-route?kind=notifications'];
   for (const path of ['/new-tenant', '/tenants/new', '/plugins', '/plugins/shop', ...forms.map((path) => `/tenants/acme${path}`)]) await check(path);
-  const ofTenant = ['/sources', '/sources/orders', '/routes', '/settings', '/destinations/app', '/parked/key?key=acme.orders.cus_refund', '/replays', '/replays/new', '/replays/1'];
+  const ofTenant = ['/sources', '/sources/orders', '/routes', '/settings', '/destinations/app', '/parked/key?key=acme.orders.cus_refund', '/replays', '/replays/new', `/replays/${replay.id}`];
   for (const path of ['', '/tenants', '/events?since=2020-01-01T00:00', '/rejections', '/destinations', '/parked', `/deliveries/${delivery}`, `/tenants/${tenant}/deliveries/${delivery}/preview`]) await check(path);
   for (const path of ofTenant) await check(`/tenants/acme${path}`);
 });

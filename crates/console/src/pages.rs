@@ -19,6 +19,7 @@ pub(crate) mod source_form;
 pub(crate) mod sources;
 pub(crate) mod tenant;
 pub(crate) mod tenants;
+mod usage;
 
 use crate::visit::{Visit, with_query};
 

@@ -107,7 +107,8 @@ fn tenant_rule(method: &str, segments: &[&str]) -> Option<Rule> {
             []
             | [
                 "limits" | "events" | "rejections" | "replays" | "parked" | "sources"
-                | "destinations" | "routes" | "routing" | "activity" | "health" | "backlogs",
+                | "destinations" | "routes" | "routing" | "activity" | "health" | "backlogs"
+                | "usage",
             ]
             | ["sources" | "destinations" | "routes", "{name}"]
             | ["destinations", "{name}", "status"]

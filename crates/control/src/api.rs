@@ -4,6 +4,7 @@ mod backlogs;
 mod destinations;
 mod events;
 mod extract;
+mod former_tenant;
 mod guard;
 mod objects;
 mod parked;
@@ -21,6 +22,7 @@ mod state;
 pub(crate) mod status;
 mod tenants;
 mod throttle;
+pub(crate) mod usage;
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -70,6 +72,7 @@ fn routes() -> OpenApiRouter<Arc<ApiState>> {
         .merge(parked::routes())
         .merge(portal::routes())
         .merge(status::routes())
+        .merge(usage::routes())
         .merge(plugins::routes())
         .merge(platform::routes());
     OpenApiRouter::with_openapi(schema::base()).nest(PREFIX, all)
@@ -145,6 +148,12 @@ impl Api {
     /// Returns the operations that identify the console's visitors.
     pub fn sign_in(&self) -> SignIn<'_> {
         SignIn(&self.state)
+    }
+
+    /// Records which tenants the configuration file has, and revokes the old credentials of any name that has returned to it.
+    /// This method blocks.
+    pub fn record_file_tenants(&self) -> Result<(), ControlError> {
+        self.state.control.record_file_tenants()
     }
 
     /// Records that the data of a deleted tenant has been removed. This method blocks.

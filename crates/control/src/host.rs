@@ -18,7 +18,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use crate::keys::{Keyring, TokenDigest};
-use crate::model::document::{TenantConfig, TenantDocument};
+use crate::model::document::{SkippedObjects, TenantConfig, TenantDocument};
 use crate::model::state::TenantState;
 
 /// The settings that a reload can change.
@@ -70,6 +70,8 @@ pub struct TenantChange {
     pub state: Option<TenantState>,
     /// The version of the store in which the tenant last changed.
     pub version: u64,
+    /// The tenant's own `history_retention`.
+    pub history_retention: Option<Duration>,
 }
 
 /// The program that runs the tenants. Its methods may block.
@@ -100,6 +102,11 @@ pub trait Host: PluginHost + DeliveryHost + Send + Sync + 'static {
 
     /// Replaces a tenant in this process. Calls never overlap.
     fn apply(&self, change: TenantChange);
+
+    /// Returns whether the next [`Self::apply`] can keep these objects of a tenant as they are running.
+    fn can_keep(&self, _tenant: &str, _objects: &SkippedObjects) -> bool {
+        false
+    }
 }
 
 /// A provider of webhooks, with everything that a form for its sources needs.

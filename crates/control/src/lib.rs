@@ -42,6 +42,7 @@ mod time;
 
 pub use access::{Actor, Role};
 pub use api::status::Backlog;
+pub use api::usage::{HistoryUsage, LimitUsage, Usage};
 pub use api::{Api, ApiBody, SignIn, WARNINGS_HEADER, openapi};
 pub use error::{ControlError, ControlLoss};
 pub use follower::{Deletion, Follower};
@@ -49,7 +50,7 @@ pub use hookgate_schema::api::Timestamp;
 pub use hookgate_sql::Location;
 pub use host::delivery::{
     DeliveryError, DeliveryHost, DestinationStatus, ParkedAction, ParkedEvent, ParkedKey,
-    ParkedPage, ParkedRequest, QueueStatus, RouteCoverage, SkippedItem, TestResult,
+    ParkedPage, ParkedRequest, ParkingRemains, QueueStatus, RouteCoverage, SkippedItem, TestResult,
 };
 pub use host::plugins::{PluginHost, StagedPlugin};
 pub use host::preview::{
@@ -62,7 +63,7 @@ pub use host::{
 pub use identity::{ExpectedStore, ReplacementStore};
 pub use keys::{EncryptionKey, Keyring, TokenDigest};
 pub use metrics::ControlMetrics;
-pub use model::document::{TenantConfig, TenantDocument};
+pub use model::document::{SkippedObjects, TenantConfig, TenantDocument};
 pub use model::state::TenantState;
 pub use operations::activity::{Activity, ActivityCounts, Health, LatestResults};
 pub use operations::call::ManagedBy;

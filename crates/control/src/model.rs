@@ -1,6 +1,7 @@
 //! A tenant's document and state, and operations on the JSON of its settings.
 
 pub(crate) mod document;
+pub(crate) mod partial;
 pub(crate) mod state;
 
 use serde::Serialize;

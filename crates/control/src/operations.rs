@@ -6,6 +6,7 @@
 pub(crate) mod activity;
 pub(crate) mod call;
 pub(crate) mod events;
+mod file_tenants;
 pub(crate) mod keys;
 pub(crate) mod objects;
 pub(crate) mod plugins;
@@ -41,6 +42,7 @@ pub(crate) struct Control {
     idle: Mutex<Vec<(Arc<ControlSettings>, ControlStore)>>,
     /// The idle connections to the history, each with the version of its settings.
     idle_history: Mutex<Vec<(u64, HistoryStore)>>,
+    recorded: Mutex<file_tenants::RecordedNames>,
 }
 
 /// The time that one statement on the history may take.
@@ -58,6 +60,7 @@ impl Control {
             guard,
             idle: Mutex::default(),
             idle_history: Mutex::default(),
+            recorded: Mutex::default(),
         }
     }
 

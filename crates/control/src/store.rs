@@ -2,6 +2,7 @@
 
 pub(crate) mod audit;
 mod database;
+pub(crate) mod file_tenants;
 pub(crate) mod identity;
 pub(crate) mod parking_records;
 pub(crate) mod plugins;

@@ -55,6 +55,22 @@ pub trait Broker: Send + Sync + 'static {
     /// configured visibility timeout. If another pull is in progress, this method may return without waiting.
     fn pull(&self, max: usize) -> impl Future<Output = Result<Vec<Pulled>, BrokerError>> + Send;
 
+    /// Returns whether the queue implements [`Self::pull_except`]. The SQS protocol has no such request.
+    #[doc(hidden)]
+    fn can_skip_tenants(&self) -> bool {
+        false
+    }
+
+    /// Like [`Self::pull`], but does not wait, and returns no messages of these tenants.
+    #[doc(hidden)]
+    fn pull_except(
+        &self,
+        _max: usize,
+        _tenants: &[String],
+    ) -> impl Future<Output = Result<Vec<Pulled>, BrokerError>> + Send {
+        async { Ok(Vec::new()) }
+    }
+
     /// Sets a message's visibility timeout to `hidden`, counted from now. Zero releases the message to the queue.
     fn hide(
         &self,

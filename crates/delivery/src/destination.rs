@@ -28,6 +28,9 @@ pub struct TemplatedHead {
     /// The additional headers.
     #[doc(hidden)]
     pub headers: http::HeaderMap,
+    /// A buffer that the request uses instead of a copy, if the event's body borrows from it.
+    #[doc(hidden)]
+    pub shared_body: bytes::Bytes,
 }
 
 /// Delivers events to one destination.
@@ -77,6 +80,12 @@ pub trait Deliver: Send + Sync + 'static {
     /// Makes the next attempt use a new connection, because the host name may now refer to another server.
     #[doc(hidden)]
     fn reconnect(&self) {}
+
+    /// Returns whether each attempt holds a copy of the body, which then counts against the worker's memory.
+    #[doc(hidden)]
+    fn copies_body(&self) -> bool {
+        false
+    }
 
     /// Returns how long after its first failed attempt an event is parked, if the destination has such a limit.
     fn max_age(&self) -> Option<Duration> {
@@ -146,13 +155,14 @@ impl<D: Deliver> Destination<D> {
                 .await
                 .map_err(disambiguate)
         });
-        attempt.catch_unwind().await.unwrap_or_else(|panic| {
+        let outcome = attempt.catch_unwind().await.unwrap_or_else(|panic| {
             let message = panic.downcast_ref::<String>().map(String::as_str);
             let message = message
                 .or(panic.downcast_ref::<&str>().copied())
                 .unwrap_or("no message");
             Err(Failure::Permanent(format!("the handler panicked: {message}")).into())
-        })
+        });
+        outcome.map_err(FailedAttempt::masked)
     }
 
     /// Makes one attempt and reports its result to the circuit breaker.

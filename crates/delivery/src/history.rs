@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hookgate_interfaces::history::{HistorySink, NoHistory, Step, StepKind};
+use hookgate_mask::MaskedText;
 use hookgate_message::{METADATA_ONLY, Received};
 
 use crate::breaker::Breaker;
@@ -25,6 +26,16 @@ fn stores_details(event: &Received<'_>) -> bool {
     !event.context.has_flag(METADATA_ONLY)
 }
 
+/// Returns the part of an error that may be logged. Unless the event's details are stored, that is at most an HTTP status.
+pub fn loggable<'a>(error: &'a str, event: &Received<'_>) -> &'a str {
+    if stores_details(event) {
+        return error;
+    }
+    let first_word = error.split(' ').next();
+    let status = first_word.filter(|word| word.parse::<http::StatusCode>().is_ok());
+    status.unwrap_or("not logged, because the source has `store_bodies = false`")
+}
+
 fn attempt_step(
     (event, destination): (&Received<'_>, &str),
     outcome: &Result<(), FailedAttempt>,
@@ -37,14 +48,15 @@ fn attempt_step(
             (StepKind::Failed, response.body)
         }
         Err(failed) if failed.cause.is_some() || stores_details(event) => {
-            (StepKind::Failed, failed.failure.to_string())
+            (StepKind::Failed, Step::mask(&failed.failure.to_string()))
         }
-        Err(_) => (StepKind::Failed, String::new()),
+        Err(_) => (StepKind::Failed, MaskedText::default()),
     };
     Step {
         status: response.status.map(u16::from),
         latency: Some(latency),
-        ..Step::new(kind, destination, &detail)
+        detail,
+        ..Step::new(kind, destination, "")
     }
 }
 

@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use hookgate_mask::MaskedText;
 use http::StatusCode;
 
 /// The reason why an attempt to deliver an event failed.
@@ -132,14 +133,25 @@ impl FailedAttempt {
     #[doc(hidden)]
     #[must_use]
     pub fn prefixed(mut self, prefix: &str) -> Self {
+        self.reason_mut().insert_str(0, prefix);
+        self
+    }
+
+    /// Masks the URLs that a database, a broker, a handler or a script may have quoted.
+    pub(crate) fn masked(mut self) -> Self {
+        let reason = self.reason_mut();
+        *reason = MaskedText::new(reason).into();
+        self
+    }
+
+    fn reason_mut(&mut self) -> &mut String {
         let (Failure::Permanent(reason)
         | Failure::OutOfOrder(reason)
         | Failure::Conflict(reason)
         | Failure::Gone(reason)
         | Failure::Transient { reason, .. }
         | Failure::Unavailable { reason, .. }) = &mut self.failure;
-        reason.insert_str(0, prefix);
-        self
+        reason
     }
 
     /// Attributes the failure to a step before the destination.
@@ -150,7 +162,9 @@ impl FailedAttempt {
             cause: None,
             step: Some(step),
             is_from_destination: false,
-            ..self.prefixed(&format!("the {} failed: ", step.name()))
+            ..self
+                .masked()
+                .prefixed(&format!("the {} failed: ", step.name()))
         }
     }
 
@@ -195,7 +209,7 @@ pub struct ResponseCapture {
     pub status: Option<StatusCode>,
     /// The body without the destination's credentials, if it is wanted.
     #[doc(hidden)]
-    pub body: String,
+    pub body: MaskedText,
     /// Whether a database skipped the event, because it had already processed its idempotency key.
     #[doc(hidden)]
     pub is_repeat: bool,
@@ -274,6 +288,8 @@ pub enum FailureCause {
     Closed,
     /// The response's status is not a success.
     Status(StatusCode),
+    /// The event has come back to Hookgate too often, and was not sent.
+    Loop,
 }
 
 /// Formats an error together with its chain of sources.

@@ -18,11 +18,13 @@ mod change;
 pub mod checksum;
 pub mod command;
 pub mod damaged;
+pub mod erasure;
 pub mod error;
 pub mod items;
 pub mod kept;
 pub mod store;
 pub mod unrouted;
+pub mod usage;
 pub mod view;
 
 use std::future::Future;

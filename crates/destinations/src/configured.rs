@@ -93,6 +93,14 @@ impl Deliver for ConfiguredDestination {
         }
     }
 
+    fn copies_body(&self) -> bool {
+        match self {
+            Self::Http(http) => http.copies_body(),
+            Self::Postgres(_) | Self::Merge(_) | Self::Queue(_) | Self::Kafka(_) => true,
+            Self::Unavailable(_) => false,
+        }
+    }
+
     fn max_age(&self) -> Option<Duration> {
         match self {
             Self::Http(http) => http.max_age(),

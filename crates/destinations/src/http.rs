@@ -6,13 +6,14 @@
 
 mod error;
 pub(crate) mod lazy_client;
+mod loops;
 pub mod oauth2;
-pub(crate) mod redact;
 mod response;
 mod signing;
 pub mod status;
 pub mod transport;
 
+use std::borrow::Cow;
 use std::error::Error;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
@@ -25,17 +26,18 @@ use hookgate_delivery::destination::pace::Pace;
 use hookgate_delivery::destination::provider_api::ProviderApi;
 use hookgate_delivery::destination::{Deliver, TemplatedHead};
 use hookgate_delivery::outcome::{Counting, FailedAttempt, Failure, FailureCause, ResponseCapture};
-use hookgate_message::Received;
+use hookgate_mask::{Masker, is_credential_name};
+use hookgate_message::{Received, header};
 use hookgate_net::forward::headers::is_same_name;
 use hookgate_net::forward::{AGENT, Forwarding, RequestMode, append_target};
-use http::header::{ACCEPT, AUTHORIZATION, USER_AGENT};
+use http::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, USER_AGENT};
 use http::uri::PathAndQuery;
 use http::{HeaderMap, HeaderValue, Request, Response, StatusCode, Uri};
 use http_body_util::Full;
 use hyper::body::Incoming;
 use lazy_client::LazyClient;
+use loops::LoopGuard;
 use oauth2::{OAuth2Settings, Token, TokenSource};
-use redact::Redactor;
 pub use signing::Secret;
 use status::StatusRules;
 use tokio::time::{Instant, timeout_at};
@@ -73,7 +75,7 @@ pub struct HttpOptions {
     /// The members to add to a JSON body, each of which starts with a comma.
     pub secret_fields: Zeroizing<String>,
     /// The credentials that must not appear in error messages.
-    pub redactor: Redactor,
+    pub masker: Masker,
     /// The TLS and proxy settings.
     pub transport: Transport,
     /// The exceptions to the default meaning of statuses.
@@ -90,11 +92,12 @@ pub struct Http {
     headers: HeaderMap,
     tokens: Option<TokenSource>,
     secret_fields: Zeroizing<String>,
-    redactor: Redactor,
+    masker: Masker,
     statuses: StatusRules,
     max_age: Duration,
     client: LazyClient,
     pace: Pace,
+    loops: LoopGuard,
 }
 
 impl Http {
@@ -117,14 +120,16 @@ impl Http {
     ) -> Result<Self, HttpError> {
         transport::check_address(&settings.url, settings.allow_private)?;
         settings.url = transport::without_credentials(settings.url);
-        options.redactor.add_query(&settings.url);
+        options
+            .masker
+            .add_query(settings.url.query().unwrap_or_default());
         let proxy = options
             .transport
             .proxy
             .as_ref()
             .and_then(|proxy| proxy.intercept(&settings.url));
         if let Some(header) = proxy.as_ref().and_then(|proxy| proxy.basic_auth()) {
-            options.redactor.add_basic_auth(header);
+            options.masker.add_basic_auth(header.as_bytes());
         }
         let transport = &options.transport;
         let time_limit = settings.connect_timeout;
@@ -134,6 +139,7 @@ impl Http {
             TokenSource::new(oauth2, client, settings.timeout)
         });
         Ok(Self {
+            loops: LoopGuard::new(&settings.url),
             pace: Pace::new(settings.max_concurrent, settings.max_per_second),
             client: transport.client(time_limit, allow_private),
             forwarding: Forwarding {
@@ -144,7 +150,7 @@ impl Http {
             headers: options.headers,
             secret_fields: options.secret_fields,
             tokens,
-            redactor: options.redactor,
+            masker: options.masker,
             statuses: options.statuses,
             max_age: options.max_age.unwrap_or(MAX_AGE),
             settings,
@@ -171,8 +177,39 @@ impl Http {
     /// Also keeps the query of a path's template out of error messages.
     #[doc(hidden)]
     pub fn redact_query(&mut self, path: &str) {
-        self.redactor
-            .add_query_values(path.split_once('?').unwrap_or_default().1);
+        self.masker
+            .add_query(path.split_once('?').unwrap_or_default().1);
+    }
+
+    /// Also masks the URL's path, the fixed headers and the literal text of `templates`, for a destination whose settings are
+    /// hidden from some readers of its responses.
+    #[doc(hidden)]
+    pub fn mask_settings<'a>(&mut self, templates: impl IntoIterator<Item = &'a str>) {
+        self.masker.add_path(self.settings.url.path());
+        let headers = self
+            .headers
+            .iter()
+            .filter(|(name, _)| ![ACCEPT, CONTENT_TYPE].contains(name));
+        let values: Vec<_> = headers
+            .filter_map(|(_, value)| str::from_utf8(value.as_bytes()).ok())
+            .collect();
+        let literals: Vec<_> = templates
+            .into_iter()
+            .flat_map(|template| template.split('}'))
+            .filter_map(|part| part.split('{').next())
+            .collect();
+        for value in &values {
+            self.masker.add_possible_secret(value.as_bytes());
+        }
+        for text in values
+            .into_iter()
+            .chain(literals)
+            .chain(self.settings.url.query())
+        {
+            for word in text.split([' ', '/', '?', '&', '=']) {
+                self.masker.add_possible_secret(word.as_bytes());
+            }
+        }
     }
 
     /// Returns whether requests are signed.
@@ -189,11 +226,12 @@ impl Http {
         head: &TemplatedHead,
         capture: &mut ResponseCapture,
     ) -> Result<StatusCode, FailedAttempt> {
+        self.loops.check(event)?;
         let deadline = Instant::now() + self.settings.timeout;
         let (response, token) = self
             .authorized(|| self.request(event, head), deadline)
             .await?;
-        self.classify_response(response, token.as_deref(), capture)
+        self.classify_response(response, token.as_deref(), Some(event), capture)
             .await
     }
 
@@ -219,9 +257,14 @@ impl Http {
         if response.status().is_success() {
             response::read_whole(response, limit, deadline, &self.statuses).await
         } else {
-            self.classify_response(response, token.as_deref(), &mut ResponseCapture::default())
-                .await
-                .map(|_| Response::default())
+            self.classify_response(
+                response,
+                token.as_deref(),
+                None,
+                &mut ResponseCapture::default(),
+            )
+            .await
+            .map(|_| Response::default())
         }
     }
 
@@ -248,13 +291,23 @@ impl Http {
         &self,
         response: Response<Incoming>,
         token: Option<&Token>,
+        event: Option<&Received<'_>>,
         capture: &mut ResponseCapture,
     ) -> Result<StatusCode, FailedAttempt> {
-        let redact = |text: String| match token {
-            Some(token) => token.redactor.apply(self.redactor.apply(text)),
-            None => self.redactor.apply(text),
+        let masker = || {
+            let mut masker = Cow::Borrowed(&self.masker);
+            if let Some(token) = token {
+                let token = token.header.as_bytes().strip_prefix(b"Bearer ");
+                masker.to_mut().add_secret(token.unwrap_or_default());
+            }
+            for (name, value) in event.iter().flat_map(|event| &event.context.headers) {
+                if is_credential_name(name) {
+                    masker.to_mut().add_signature(value);
+                }
+            }
+            masker
         };
-        response::classify_response(response, &self.statuses, redact, now(), capture).await
+        response::classify_response(response, &self.statuses, masker, now(), capture).await
     }
 
     async fn exchange(
@@ -310,8 +363,16 @@ impl Http {
         let mut head = self.forwarding.request(event, &base)?;
         replace_headers(&mut head.headers, &templated.headers)?;
         replace_headers(&mut head.headers, &self.headers)?;
-        let body = with_fields(&event.body, &self.secret_fields)
-            .ok_or("`template.secret_fields` needs a JSON object")?;
+        head.headers
+            .try_insert(header::VIA, self.loops.via(event).try_into()?)?;
+        let shared = &templated.shared_body;
+        let body = if !self.copies_body() && shared.as_ptr_range() == event.body.as_ptr_range() {
+            shared.clone()
+        } else {
+            with_fields(&event.body, &self.secret_fields)
+                .ok_or("`template.secret_fields` needs a JSON object")?
+                .into()
+        };
         signing::sign(&mut head.headers, &self.secrets, event, &body, now())?;
         let mut request = Request::new(Full::from(body));
         *request.method_mut() = head.method;
@@ -408,6 +469,19 @@ impl Deliver for Http {
         self.send(event, &TemplatedHead::default(), response)
             .await
             .map(drop)
+    }
+
+    async fn try_deliver_templated(
+        &self,
+        event: &Received<'_>,
+        head: &TemplatedHead,
+        response: &mut ResponseCapture,
+    ) -> Result<(), FailedAttempt> {
+        self.send(event, head, response).await.map(drop)
+    }
+
+    fn copies_body(&self) -> bool {
+        !self.secret_fields.is_empty()
     }
 
     fn reconnect(&self) {

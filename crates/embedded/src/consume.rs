@@ -4,7 +4,7 @@
 //! A receive is as durable as a delete. A message's visibility timeout and receipt handle survive a restart, so that a
 //! second consumer does not receive a message that is still in flight.
 
-use std::sync::atomic::AtomicU64;
+use std::sync::atomic::{AtomicU32, AtomicU64};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -40,6 +40,7 @@ pub(super) enum ConsumeOperation {
         queue: QueueId,
         max: usize,
         capacity: Option<usize>,
+        skipped: Vec<TenantId>,
         hide_ms: u64,
         attempt: Option<String>,
     },
@@ -77,6 +78,8 @@ pub(super) struct SharedQueues {
     pub(super) maintenance_failures: AtomicU64,
     /// The size of the files that the database needed at its last cleanup.
     pub(super) stored_bytes: AtomicU64,
+    /// The segments with a lower number are rewritten, however little space that frees.
+    pub(super) erase_before: AtomicU32,
 }
 
 impl SharedQueues {
@@ -87,6 +90,7 @@ impl SharedQueues {
             policy,
             maintenance_failures: AtomicU64::new(0),
             stored_bytes: AtomicU64::new(0),
+            erase_before: AtomicU32::new(0),
         }
     }
 
@@ -122,6 +126,7 @@ impl WriteBatch<'_, '_> {
                 queue,
                 max,
                 capacity,
+                skipped,
                 hide_ms,
                 attempt,
             } => {
@@ -134,9 +139,13 @@ impl WriteBatch<'_, '_> {
                 let ReceiveSelection {
                     messages: selected,
                     dead,
-                } = self
-                    .index
-                    .pick(*queue, (*max, *capacity), *hide_ms, attempt, self.now);
+                } = self.index.pick(
+                    *queue,
+                    (*max, *capacity, skipped),
+                    *hide_ms,
+                    attempt,
+                    self.now,
+                );
                 for (sequence, entry) in &selected {
                     self.log
                         .append(LogEntry::Received(*sequence, entry.receive));
@@ -385,7 +394,8 @@ impl Consume for Embedded {
             let (is_ready, is_first, next) = {
                 let mut index = self.queues.index();
                 let now = self.clock.wall_ms();
-                let (is_ready, next) = index.is_ready(queue, request.attempt.as_deref(), now);
+                let (is_ready, next) =
+                    index.is_ready(queue, request.attempt.as_deref(), &request.skipped, now);
                 let next = next.map(|next| Duration::from_millis(next.saturating_sub(now).max(1)));
                 (is_ready, index.limits() == LimitsStatus::Pending, next)
             };
@@ -394,6 +404,7 @@ impl Consume for Embedded {
                     queue,
                     max: request.max,
                     capacity: request.capacity,
+                    skipped: request.skipped.clone(),
                     hide_ms: millis(request.visibility),
                     attempt: request.attempt.clone(),
                 });

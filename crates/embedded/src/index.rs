@@ -12,7 +12,7 @@ mod message;
 mod queue;
 mod turns;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 use std::ops::Range;
 use std::time::Duration;
 
@@ -174,6 +174,7 @@ impl MessageIndex {
         &mut self,
         queue: QueueId,
         attempt: Option<&str>,
+        skipped: &[TenantId],
         now: u64,
     ) -> (bool, Option<u64>) {
         let line = self.line(queue);
@@ -181,7 +182,10 @@ impl MessageIndex {
         let next = line.deadlines.first().map(|(until, _)| *until);
         let is_repeated =
             attempt.is_some_and(|attempt| line.repeat_attempt(attempt, now).is_some());
-        (is_repeated || !line.ready.is_empty(), next)
+        (
+            is_repeated || line.ready.first_except(skipped).is_some(),
+            next,
+        )
     }
 
     /// Selects up to `max` messages in order and hides them. All available messages of one group are taken before the
@@ -190,7 +194,7 @@ impl MessageIndex {
     pub(super) fn pick(
         &mut self,
         queue: QueueId,
-        (max, capacity): (usize, Option<usize>),
+        (max, capacity, skipped): (usize, Option<usize>, &[TenantId]),
         hide_ms: u64,
         attempt: Option<&str>,
         now: u64,
@@ -219,7 +223,7 @@ impl MessageIndex {
         let mut moved = 0;
         while let available @ 1.. = max - picked.messages.len()
             && moved < MAX_MOVED
-            && let Some(free) = line.next_group(available.min(share))
+            && let Some(free) = line.next_group(available.min(share), skipped)
         {
             let is_dead = |sequence: &&u64| line.receive_state(**sequence).receives >= max_receives;
             if let Some(&sequence) = free.iter().find(is_dead)
@@ -430,6 +434,14 @@ impl MessageIndex {
             .iter()
             .map(|(tenant, depth)| (*tenant, *depth))
             .collect()
+    }
+
+    pub(super) fn bytes_by_tenant(&self) -> HashMap<TenantId, u64> {
+        let mut totals = HashMap::new();
+        for (tenant, bytes) in self.lines.iter().flat_map(|line| &line.tenant_bytes) {
+            *totals.entry(*tenant).or_default() += bytes;
+        }
+        totals
     }
 
     /// Returns the highest sequence number in a queue.

@@ -36,6 +36,7 @@ pub mod snapshot;
 mod storage;
 mod writer;
 
+use std::collections::HashMap;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
@@ -46,7 +47,7 @@ use arc_swap::ArcSwapOption;
 use hookgate_backend::delivery::{EventKey, Message};
 use hookgate_backend::inspect::{Inspect, Inspection, QueueFacts};
 use hookgate_backend::queue::consume::QueuePolicy;
-use hookgate_backend::queue::{EventQueue, QueueError, SendResult};
+use hookgate_backend::queue::{EventQueue, QueueError, SendResult, TenantId};
 use hookgate_backend::store::{
     Claim, ClaimRequest, ClaimResult, ClaimStore, ClaimToken, Release, ReopenRequest, Replication,
     Settlement, StoreError,
@@ -213,6 +214,19 @@ impl Embedded {
         let (result, _) = oneshot::channel();
         // If the channel is full, the writer is busy, and then does this by itself.
         let _ = self.writer.try_send(WriteRequest { operation, result });
+    }
+
+    /// Starts to rewrite all current segments, so that no file has a message that has been deleted by now.
+    pub async fn erase_deleted(&self) -> Result<(), StoreError> {
+        let current = self.database().await?.end().segment;
+        self.queues.erase_before.fetch_max(current + 1, Relaxed);
+        self.request_maintenance();
+        Ok(())
+    }
+
+    /// Returns the total size of the messages and dead letters of each tenant that has any.
+    pub fn bytes_by_tenant(&self) -> HashMap<TenantId, u64> {
+        self.queues.index().bytes_by_tenant()
     }
 
     /// Makes the sequence numbers of new messages higher than `sequence`.

@@ -3,6 +3,7 @@
 //! Notifications bypass the queue, whose other consumers do not expect them. A backlog gives them the retries and the order
 //! of any other event.
 
+pub mod erasure;
 pub mod notification;
 pub mod store;
 #[cfg(test)]
@@ -19,7 +20,7 @@ use hookgate_delivery::parking::{Parking, ParkingError};
 use hookgate_interfaces::reserved::ReservedKey;
 use hookgate_message::Received;
 use notification::{Notification, NotificationKind};
-use store::{Incident, IncidentStage};
+use store::{Incident, IncidentStage, due_incidents};
 use tokio::time::sleep;
 
 use crate::reshape::input::InputCache;
@@ -27,6 +28,7 @@ use crate::routing::Routing;
 use crate::routing::changes::without;
 use crate::routing::health::MAX_GAP;
 use crate::routing::route::SYSTEM;
+use crate::routing::tenant::TenantMode;
 use crate::work::backlog::BacklogWorker;
 use crate::work::backlog::entry::RoutedEvent;
 
@@ -136,8 +138,7 @@ impl<'a, D: Deliver, P: Parking> Notifier<'a, D, P> {
                 active.health.rewind(wall_ms());
             }
             let store = &*self.worker.runtime.backlog.store;
-            let incidents = ReservedKey::Incidents.encode();
-            for (due, key) in store.due(&incidents, MAX_INCIDENTS).await? {
+            for (due, key) in due_incidents(store).await? {
                 if due > now + MAX_SKEW {
                     limit_due_time(Incident::read(store, &key).await?).await?;
                 }
@@ -206,8 +207,7 @@ impl<'a, D: Deliver, P: Parking> Notifier<'a, D, P> {
         let store = &*self.worker.runtime.backlog.store;
         let now = wall_ms();
         let mut open = HashMap::new();
-        let incidents = ReservedKey::Incidents.encode();
-        for (due, key) in store.due(&incidents, MAX_INCIDENTS).await? {
+        for (due, key) in due_incidents(store).await? {
             if due > now {
                 break;
             }
@@ -263,9 +263,9 @@ impl<'a, D: Deliver, P: Parking> Notifier<'a, D, P> {
             let (stage, due) = match notification.kind {
                 NotificationKind::Failing => (IncidentStage::Open, notification.at.min(wall_ms())),
                 NotificationKind::Recovered => (IncidentStage::Reported, wall_ms() + MAX_GAP),
-                NotificationKind::Rejecting | NotificationKind::Parked => {
-                    (IncidentStage::Reported, wall_ms() + DAY)
-                }
+                NotificationKind::Rejecting
+                | NotificationKind::Parked
+                | NotificationKind::Approaching => (IncidentStage::Reported, wall_ms() + DAY),
             };
             incident.write(stage, notification, due).await?;
         }
@@ -291,6 +291,7 @@ impl<'a, D: Deliver, P: Parking> Notifier<'a, D, P> {
                 source: parked.source,
                 key: parked.key,
                 event_id: parked.event_id,
+                usage: None,
                 error: parked.error.unwrap_or_default(),
             };
             let notified = self.emit(routing, &notification, &[]).await?;
@@ -317,6 +318,12 @@ impl<'a, D: Deliver, P: Parking> Notifier<'a, D, P> {
         notified: &[&str],
     ) -> Result<Vec<&'r str>, ParkingError> {
         let BacklogWorker { work, runtime } = self.worker;
+        let is_deleted = routing
+            .tenant(&notification.tenant)
+            .is_some_and(|tenant| tenant.mode == TenantMode::Discard);
+        if is_deleted && !routing.file_tenants.contains(&notification.tenant) {
+            return Ok(Vec::new());
+        }
         let event = notification.event(
             routing
                 .tenant(&notification.owner)

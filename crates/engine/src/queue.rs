@@ -23,7 +23,7 @@ use hookgate_delivery::parking::Parking;
 use hookgate_process::signals::StopSignals;
 use lease::Lease;
 use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
@@ -42,6 +42,9 @@ const LOG_TARGET: &str = "hookgate_consumer::engine";
 /// other result resets the limit to one.
 const MAX_CONCURRENT_PULLS: usize = 8;
 
+/// How often a full worker asks the queue for the messages of tenants that hold little of it.
+const RESERVE_INTERVAL: Duration = Duration::from_millis(20);
+
 /// The tasks that receive and process messages.
 #[derive(Default)]
 struct KeyTasks {
@@ -50,6 +53,7 @@ struct KeyTasks {
     /// For each key, a token that is cancelled when the key's latest task finishes. The key's next task waits for it.
     latest: HashMap<String, CancellationToken>,
     /// The pulls in progress. Each returns the number of requested messages, the received messages and its start time.
+    /// A pull for the reserve requests none of the budget.
     pulls: JoinSet<(usize, (Vec<Pulled>, Instant))>,
 }
 
@@ -206,6 +210,7 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
     async fn pull_loop(self: &Arc<Self>, keys: &mut KeyTasks) {
         let mut allowed = 1;
         let mut requested = 0;
+        let mut reserve_at = Instant::now();
         loop {
             tokio::select! {
                 biased;
@@ -217,13 +222,22 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
                 Some(ended) = keys.pulls.join_next() => {
                     let (max, (pulled, since)) = ended.expect("a pull does not panic");
                     requested -= max;
-                    allowed = if pulled.len() == max { MAX_CONCURRENT_PULLS.min(allowed + 1) } else { 1 };
+                    if max > 0 {
+                        allowed = if pulled.len() == max { MAX_CONCURRENT_PULLS.min(allowed + 1) } else { 1 };
+                    }
                     self.admit(pulled, since, keys);
                 }
                 max = self.budget.for_pull(requested), if keys.pulls.len() < allowed => {
                     requested += max;
                     let engine = Arc::clone(self);
-                    keys.pulls.spawn(async move { (max, engine.pull(max).await) });
+                    keys.pulls.spawn(async move { (max, engine.pull(max, None).await) });
+                }
+                () = sleep_until(reserve_at), if keys.pulls.is_empty() && self.broker.can_skip_tenants() => {
+                    reserve_at = Instant::now() + RESERVE_INTERVAL;
+                    if let Some((max, skipped)) = self.budget.for_reserve() {
+                        let engine = Arc::clone(self);
+                        keys.pulls.spawn(async move { (0, engine.pull(max, Some(&skipped)).await) });
+                    }
                 }
             }
         }
@@ -231,9 +245,12 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
 
     /// Receives messages. Also returns the start time of the request, because the messages are certain to be invisible
     /// for one visibility timeout from that time.
-    async fn pull(&self, max: usize) -> (Vec<Pulled>, Instant) {
+    async fn pull(&self, max: usize, skipped: Option<&[String]>) -> (Vec<Pulled>, Instant) {
         let since = Instant::now();
-        let pulled = self.broker.pull(max).await;
+        let pulled = match skipped {
+            Some(tenants) => self.broker.pull_except(max, tenants).await,
+            None => self.broker.pull(max).await,
+        };
         let telemetry = &self.work.telemetry;
         telemetry.pulled(pulled.is_ok());
         if let Err(error) = &pulled {

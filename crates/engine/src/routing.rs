@@ -1,6 +1,7 @@
 //! One version of a worker's destinations, routes and retry policy. A reload replaces them together.
 
 pub(crate) mod changes;
+mod fan_out;
 pub(crate) mod filter;
 pub(crate) mod health;
 pub mod route;
@@ -18,7 +19,7 @@ use changes::RouteHistory;
 use hookgate_config::problem::KeyPath;
 use hookgate_delivery::backoff::Backoff;
 use hookgate_delivery::destination::{Deliver, Destination, Destinations};
-use hookgate_message::Received;
+use hookgate_message::{MAX_MESSAGE, Received};
 use rpds::HashTrieMapSync;
 use state::{DestinationLoad, StoredPause};
 use tenant::{TenantMode, TenantRouting};
@@ -72,6 +73,21 @@ pub struct ActiveDestination<D> {
     pub stored_pause: StoredPause,
     /// Its share of the memory for large bodies, with one permit for each byte.
     pub(crate) large_memory: OnceLock<Semaphore>,
+}
+
+impl<D: Deliver> ActiveDestination<D> {
+    /// Estimates the memory that one attempt needs besides a shared body of this size. Output that is larger than its input
+    /// has a limit of its own, in `reshape::shares`.
+    pub(crate) fn unshared_bytes(&self, size: usize) -> usize {
+        let reshaper = self.declaration.reshaper.as_deref();
+        let outputs = reshaper.map_or(0, |reshaper| {
+            usize::from(reshaper.transform.is_some())
+                + usize::from(reshaper.template.body.is_some())
+        });
+        let request = usize::from(outputs > 0 || self.destination.call.copies_body());
+        let refetch = reshaper.and_then(|reshaper| reshaper.refetch.as_ref());
+        size * (outputs + request) + refetch.map_or(0, |refetch| refetch.max_body.min(MAX_MESSAGE))
+    }
 }
 
 impl<D> ActiveDestination<D> {

@@ -10,11 +10,13 @@
 //! | `pipeline` | The steps of an event from the queue. Start here |
 //! | [`backlog`], `without_backlog` | The two modes of delivery |
 //! | `attempts`, [`items`] | The attempts at one destination, and the requests of one attempt |
+//! | `fair_budget`, `shared_message` | The shares of memory and slots, and the one copy of each body |
 //! | `parked`, `unpark` | Keys that are parked for all destinations, and their retries |
 //! | [`live_routing`], `store`, [`large`] | Access to the routing, the parking store and the payload store |
 
 mod attempts;
 pub mod backlog;
+pub(crate) mod fair_budget;
 pub mod items;
 pub mod large;
 pub mod live_routing;
@@ -22,6 +24,7 @@ pub(crate) mod parked;
 pub(crate) mod pipeline;
 pub(crate) mod rate;
 pub(crate) mod report;
+mod shared_message;
 mod store;
 #[cfg(test)]
 pub(crate) mod testing;

@@ -6,11 +6,13 @@
 //! | `{events}` and the other tables | The table, in the statement's partition if it is not a catalog table |
 //! | `{values}` | In [`Database::write`], the rows to insert |
 //! | `{key}` | In [`Database::write`], a comparison with the only value of each row |
+//! | `{first_record}` | The lowest value of the binary column `record` in a group |
 //! | `{text}`, `{clustered}`, `{id}` | In the schema: the type of text, storage in key order, and the partition's id |
 
 pub(crate) mod postgres;
 pub(crate) mod sqlite;
 
+use hookgate_process::clock::{Clock as _, SystemClock};
 pub(crate) use hookgate_sql::{Row, Value, row};
 use uuid::Uuid;
 
@@ -91,6 +93,21 @@ pub(crate) trait Database: Send {
 
     /// Removes a partition's tables, outside a transaction. It may leave tables that are in use.
     fn remove_partition(&mut self, id: i64) -> Result<()>;
+
+    /// Returns an id that is higher than that of any partition with tables. Like all ids it is a time, so that the id of a
+    /// removed partition, whose file another process may still have open, is not used again.
+    fn unused_partition_id(&mut self) -> Result<i64> {
+        let ids = self.partition_sizes()?.into_iter().map(|(id, _)| id);
+        Ok(ids.fold(SystemClock.wall_ms().cast_signed(), i64::max) + 1)
+    }
+
+    /// Returns the space of a partition's deleted rows to the file system, outside a transaction. Its id may change.
+    fn compact(&mut self, id: i64) -> Result<()>;
+
+    /// Returns the size to which the partitions can grow without crowding out other stores on the same disk.
+    fn capacity(&mut self) -> Result<u64> {
+        Ok(u64::MAX)
+    }
 
     /// Removes copies of a partition's deleted rows from the disk, as far as the database can. No transaction is open.
     /// Returns `false` if another connection prevents that for now.

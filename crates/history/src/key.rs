@@ -31,6 +31,11 @@ pub(crate) fn first_at(time: u64) -> Uuid {
     Uuid::from_u128(u128::from(time.min(LAST_TIME)) << TIME_SHIFT)
 }
 
+/// Returns the highest key before a millisecond.
+pub(crate) fn last_before(time: u64) -> Uuid {
+    Uuid::from_u128(first_at(time).as_u128().saturating_sub(1))
+}
+
 fn term(parts: &[&str]) -> i64 {
     let mut digest = Digest::new(&SHA256);
     for part in parts {

@@ -4,7 +4,8 @@
 //! batches to a [`HistoryStore`]. Commands open the store themselves, so they need no running process.
 //!
 //! The store is divided into time partitions. Everything about an event is in the partition of the time at which the
-//! event was received, and retention removes whole partitions. SQLite and PostgreSQL run the same statements.
+//! event was received, and retention removes whole partitions. *Trimming* removes the oldest records of single tenants.
+//! SQLite and PostgreSQL run the same statements.
 //!
 //! | Module | Responsibility |
 //! |---|---|
@@ -56,4 +57,5 @@ pub use store::replays::job::{
 };
 pub use store::search::{EventSummary, Filter, MAX_PAGE, Order, Page};
 pub use store::timeline::{Timeline, TimelineEntry};
+pub use store::usage::{RemovedPeriod, TenantUsage};
 pub use store_thread::StoreThread;

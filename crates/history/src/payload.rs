@@ -7,16 +7,12 @@
 use std::io::Read as _;
 
 use data_encoding::BASE64;
+use hookgate_mask::{MASK, Masker, is_credential_name};
 use hookgate_message::{Encoding, KeptNames, Message, Received, attribute};
 use percent_encoding::percent_decode_str;
 use serde::ser::{Serialize, SerializeMap as _, Serializer};
 
 use crate::error::{HistoryError, Result};
-
-const MASK: &str = "***";
-
-/// The minimum length of a signature that is also masked where a response quotes it.
-const MIN_QUOTED: usize = 16;
 
 /// The start of a Zstandard frame. As the length of an LZ4 block, it would be almost 4 GiB.
 const ZSTD_MAGIC: [u8; 4] = [0x28, 0xb5, 0x2f, 0xfd];
@@ -65,7 +61,7 @@ impl Encoder {
     }
 }
 
-/// An event's request. Tokens were removed by the gateway, and kept signatures are masked.
+/// An event's request. The gateway has removed the source's tokens. Other tokens and kept signatures are masked.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Payload {
     /// The method, the path after the source's name, and the query.
@@ -78,36 +74,6 @@ pub struct Payload {
     pub body: Vec<u8>,
     /// The sender's address, which the timeline shows.
     pub(crate) sender: Option<std::net::IpAddr>,
-}
-
-/// The signatures that were masked in a [`Payload`].
-#[derive(Default)]
-pub(crate) struct Signatures(Vec<String>);
-
-impl Signatures {
-    /// Masks the signatures in a response that quotes its request. A value such as `t=TIME,v1=DIGEST` is masked by its
-    /// parts, in the spellings that they have in JSON and URLs.
-    pub fn mask(&self, text: String) -> String {
-        let parts = self
-            .0
-            .iter()
-            .flat_map(|value| value.split([',', ';', ' ', '=', '"']));
-        let spellings = parts
-            .filter(|part| part.len() >= MIN_QUOTED)
-            .flat_map(|part| {
-                let decoded = percent_decode_str(part).decode_utf8_lossy();
-                let decoded = decoded.trim_end_matches('=');
-                [
-                    part.to_owned(),
-                    decoded.to_owned(),
-                    decoded.replace('/', r"\/"),
-                    decoded.replace('/', "%2F").replace('+', "%2B"),
-                ]
-            });
-        spellings
-            .filter(|spelling| !spelling.is_empty())
-            .fold(text, |text, spelling| text.replace(&spelling, MASK))
-    }
 }
 
 fn decompress(frame: &[u8]) -> std::io::Result<Vec<u8>> {
@@ -148,15 +114,16 @@ pub(crate) fn message(stored: &[u8]) -> Result<Message> {
     Ok(Message { body, ..message })
 }
 
-pub(crate) fn decode(stored: &[u8]) -> Result<(Payload, Signatures)> {
+/// Returns the request, and a masker of its credentials for the responses that quote them.
+pub(crate) fn decode(stored: &[u8]) -> Result<(Payload, Masker)> {
     let (message, body) = split(stored)?;
     let event = Received::read(&message).map_err(|_| HistoryError::Damaged)?;
     let context = &event.context;
     let kept = KeptNames::of(&message);
-    let mut signatures = Signatures::default();
+    let mut signatures = Masker::default();
     let mut shown = |name: &str, value: &str| {
-        if kept.is_signature(name) {
-            signatures.0.push(value.to_owned());
+        if kept.is_signature(name) || is_credential_name(name) {
+            signatures.add_signature(value);
             return MASK.to_owned();
         }
         value.to_owned()

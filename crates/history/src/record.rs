@@ -52,6 +52,15 @@ pub struct DeliveryRecord {
     pub rejection: Vec<u8>,
 }
 
+/// Returns the tenant in `TENANT/SOURCE` or `/TENANT/SOURCE`.
+pub(crate) fn tenant_of(source: &str) -> &str {
+    source
+        .trim_start_matches('/')
+        .split('/')
+        .next()
+        .unwrap_or_default()
+}
+
 impl Record {
     /// Returns the approximate memory usage in bytes.
     pub(crate) fn size(&self) -> usize {
@@ -70,6 +79,18 @@ impl Record {
                 Self::Delivery(delivery) => delivery.id.len() + delivery.rejection.len(),
                 Self::Step { step, .. } => step.detail.len(),
             }
+    }
+
+    /// Returns the tenant's name, or nothing if the record has no tenant.
+    pub(crate) fn tenant(&self) -> &str {
+        tenant_of(match self {
+            Self::Event(event) => event
+                .message
+                .attribute(hookgate_message::attribute::SOURCE)
+                .unwrap_or_default(),
+            Self::Delivery(delivery) => &delivery.source,
+            Self::Step { tenant, .. } => tenant,
+        })
     }
 
     /// Returns when the record's delivery arrived, or `None` for a message that is not in the gateway's format.

@@ -6,8 +6,10 @@
 mod buffer;
 mod pointers;
 mod sampler;
+mod trimmer;
 mod writer;
 
+use std::collections::HashMap;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicU32};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock, PoisonError};
@@ -23,10 +25,11 @@ use hookgate_process::outage::OutageLog;
 use sampler::Sampler;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout, timeout_at};
+use trimmer::TenantRetentions;
 
 use crate::activity::{Tally, measure};
 use crate::key;
-use crate::record::{DeliveryRecord, EventRecord, Record, Step};
+use crate::record::{DeliveryRecord, EventRecord, Record, Step, tenant_of};
 use crate::settings::{HistorySettings, Location};
 
 /// The maximum time that [`Recorder::flush`] waits.
@@ -53,6 +56,7 @@ struct Progress {
 struct Shared {
     buffer: Mutex<Buffer>,
     tally: Mutex<Tally>,
+    retentions: Mutex<TenantRetentions>,
     /// Wakes the writer.
     wake: Condvar,
     progress: watch::Sender<Progress>,
@@ -71,6 +75,12 @@ impl Shared {
 
     fn tally(&self) -> MutexGuard<'_, Tally> {
         self.tally.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn retentions(&self) -> MutexGuard<'_, TenantRetentions> {
+        self.retentions
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Stops the waits of [`Recorder::flush`], and counts a gap from `since`.
@@ -122,6 +132,7 @@ impl Recorder {
             shared: Arc::new(Shared {
                 buffer: Mutex::default(),
                 tally: Mutex::default(),
+                retentions: Mutex::default(),
                 wake: Condvar::new(),
                 progress: watch::Sender::default(),
                 metrics,
@@ -149,6 +160,20 @@ impl Recorder {
             self.0.rejections.limit(retention);
         }
         self.set_target(settings.map(|settings| (settings.location, Some(settings.retention))));
+    }
+
+    /// Replaces the retentions of the configuration file's tenants. One that exceeds the history's own has no effect.
+    pub fn set_file_retentions(&self, retentions: HashMap<String, Duration>) {
+        self.0.shared.retentions().in_file = retentions;
+    }
+
+    /// Sets or removes the retention of a tenant of the management API.
+    pub fn set_tenant_retention(&self, tenant: &str, retention: Option<Duration>) {
+        let all = &mut self.0.shared.retentions().in_api;
+        match retention {
+            Some(retention) => all.insert(tenant.to_owned(), retention),
+            None => all.remove(tenant),
+        };
     }
 
     /// Sets whether a missing store in PostgreSQL must be left to a restore. It is created when that wait ends.
@@ -249,21 +274,27 @@ impl Recorder {
 
     /// Counts a duplicate of an event, and returns whether to record it. Anyone who has captured a delivery can repeat it.
     pub fn samples_duplicate(&self, source: (&str, &str), id: &str) -> bool {
-        self.samples(&self.0.duplicates, (source, id), |tally, now| {
+        self.samples(&self.0.duplicates, source.0, (source, id), |tally, now| {
             tally.received(source, measure::DUPLICATE, now);
         })
     }
 
     /// Counts a rejection, and returns whether to record another one of this kind for the source.
     pub fn samples_rejection(&self, source: &str, kind: &str) -> bool {
-        self.samples(&self.0.rejections, (source, kind), |tally, now| {
-            tally.rejected(source, kind, now);
-        })
+        self.samples(
+            &self.0.rejections,
+            tenant_of(source),
+            (source, kind),
+            |tally, now| {
+                tally.rejected(source, kind, now);
+            },
+        )
     }
 
     fn samples(
         &self,
         sampler: &Sampler,
+        tenant: &str,
         class: impl std::hash::Hash,
         count: impl FnOnce(&mut Tally, u64),
     ) -> bool {
@@ -272,7 +303,7 @@ impl Recorder {
         }
         let now = self.0.shared.clock.wall_ms();
         count(&mut self.0.shared.tally(), now);
-        let is_sampled = sampler.admits(class, self.0.shared.clock.monotonic());
+        let is_sampled = sampler.admits(tenant, class, self.0.shared.clock.monotonic());
         if !is_sampled {
             self.0.shared.metrics.unsampled.inc();
         }
@@ -287,7 +318,7 @@ impl Recorder {
             &self.0.rejections
         };
         let record = Record::Delivery(record);
-        sampler.count_bytes(record.size() as u64);
+        sampler.count_bytes(record.tenant(), record.size() as u64);
         self.push(record);
     }
 

@@ -3,12 +3,16 @@
 pub(crate) mod activity;
 mod erase;
 pub(crate) mod gaps;
+mod notifications;
 pub(crate) mod partitions;
 mod payloads;
 pub(crate) mod rejections;
+mod relocate;
 pub(crate) mod replays;
 pub(crate) mod search;
 pub(crate) mod timeline;
+pub(crate) mod trim;
+pub(crate) mod usage;
 mod write;
 
 use std::time::Duration;
@@ -235,6 +239,10 @@ impl HistoryStore {
         });
         let bytes = |row: &crate::database::Row| row.bytes(0).unwrap().to_vec();
         rows.unwrap().iter().map(bytes).collect()
+    }
+
+    pub(crate) fn partition_count(&mut self) -> usize {
+        self.database.partition_sizes().unwrap().len()
     }
 
     /// Blocks all writers until the store is dropped.

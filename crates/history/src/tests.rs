@@ -6,6 +6,7 @@ mod repair;
 mod replays;
 mod retention;
 mod search;
+mod shares;
 mod timeline;
 
 use std::sync::Arc;

@@ -26,6 +26,7 @@ pub mod pressure;
 pub mod rejects;
 pub mod sender;
 pub mod spill;
+pub mod storage;
 pub mod tenants;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;

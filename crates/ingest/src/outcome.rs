@@ -59,6 +59,10 @@ pub enum OverloadLimit {
     Backlog,
     /// The tenant's `max_spill`.
     Spill,
+    /// The tenant's `max_stored`.
+    Stored,
+    /// The tenant's share of a local disk that is filling up.
+    Disk,
 }
 
 impl OverloadLimit {
@@ -69,6 +73,8 @@ impl OverloadLimit {
             Self::Rate => "rate",
             Self::Backlog => "backlog",
             Self::Spill => "spill",
+            Self::Stored => "stored",
+            Self::Disk => "disk",
         }
     }
 }

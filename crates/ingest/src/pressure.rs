@@ -23,6 +23,7 @@ use hookgate_backend::queue::{QueueDepth, QueueError, TenantId};
 use hookgate_process::clock::SharedClock;
 use hookgate_telemetry::SharedTelemetry;
 
+use crate::storage::StorageLedger;
 use depth::DepthGate;
 use shares::FairShares;
 
@@ -123,6 +124,8 @@ impl LocalLoad {
 
 /// The backpressure state of a queue.
 pub struct Pressure {
+    /// The space that each tenant uses.
+    pub storage: StorageLedger,
     limits: PressureLimits,
     load: Arc<LocalLoad>,
     clock: SharedClock,
@@ -147,6 +150,7 @@ impl Pressure {
     /// Creates the state with no backpressure.
     pub fn new(limits: PressureLimits, clock: SharedClock, telemetry: SharedTelemetry) -> Self {
         Self {
+            storage: StorageLedger::default(),
             limits,
             load: Arc::default(),
             clock,

@@ -17,6 +17,7 @@ use bytes::Bytes;
 use governor::{DefaultDirectRateLimiter, Quota, RateLimiter};
 use hookgate_backend::delivery::Delivery;
 use hookgate_history::{DeliveryRecord, Recorder};
+use hookgate_mask::MaskedText;
 use hookgate_process::log::LogContext;
 use serde::Serialize;
 use uuid::Uuid;
@@ -78,7 +79,7 @@ pub struct RejectedDelivery {
 #[derive(Debug, Serialize)]
 pub struct RejectCause {
     kind: &'static str,
-    reason: String,
+    reason: MaskedText,
     /// Diagnostic hints, or `None` if the diagnosis was skipped because there were too many rejections.
     explanation: Option<RejectHints>,
     /// The `ce-id` of an authenticated event, if the history needs it.
@@ -96,7 +97,7 @@ impl RejectCause {
     pub fn explained(kind: &'static str, reason: &str, explanation: Option<RejectHints>) -> Self {
         Self {
             kind,
-            reason: request::truncate(reason, MAX_REASON),
+            reason: MaskedText::new(&request::truncate(reason, MAX_REASON)),
             explanation,
             event: String::new(),
         }
@@ -119,10 +120,10 @@ impl RejectCause {
 pub struct RejectHints {
     /// The URL or path that the signature was checked against.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub url: Option<String>,
+    pub url: Option<MaskedText>,
     /// The change that would make the delivery pass verification.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub would_fit: Option<String>,
+    pub would_fit: Option<MaskedText>,
     /// A likely mistake in the source's secrets.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub odd_secret: Option<String>,
@@ -251,6 +252,18 @@ impl RejectLog {
             reject.cause.kind,
         );
         Arc::new(reject)
+    }
+
+    /// Removes the records of a deleted tenant.
+    pub fn remove_tenant(&self, tenant: &str) {
+        let prefix = format!("{tenant}/");
+        let mut buffers = self.lock();
+        buffers.by_source.retain(|source, _| {
+            !source
+                .as_ref()
+                .is_some_and(|name| name.starts_with(&prefix))
+        });
+        buffers.count = buffers.by_source.values().map(VecDeque::len).sum();
     }
 
     /// Returns all records, newest first.

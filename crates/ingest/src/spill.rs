@@ -315,6 +315,11 @@ impl SpillIndex {
         }
     }
 
+    /// Returns the bytes of each tenant that has any.
+    pub fn bytes_by_tenant(&self) -> HashMap<Name, u64> {
+        self.state().used.clone()
+    }
+
     /// Returns the totals at the time `now`.
     pub fn status(&self, now: u64) -> SpillStatus {
         let state = self.state();

@@ -219,8 +219,8 @@ pub struct Source {
     pub quota: Arc<TenantQuota>,
     /// The metrics of this source.
     pub metrics: SourceMetrics,
-    /// For a tenant of the management API: the version of its settings, which each message carries.
-    pub tenant_version: Option<u64>,
+    /// For a tenant of the management API: the version of its settings, which each message carries. Otherwise 0.
+    pub tenant_version: AtomicU64,
 }
 
 /// The conditions that a sender must meet before its request's body is read.

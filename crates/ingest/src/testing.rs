@@ -124,7 +124,7 @@ pub fn source(
     Source {
         quota: Arc::default(),
         metrics: telemetry.source(&tenant, &name),
-        tenant_version: None,
+        tenant_version: 0.into(),
         tenant,
         name,
         state: Ok(ReadySource {

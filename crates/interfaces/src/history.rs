@@ -7,6 +7,7 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use async_trait::async_trait;
+use hookgate_mask::{MaskedText, Masker};
 use hookgate_message::{Message, Received};
 pub use metrics::RecorderMetrics;
 use serde::{Deserialize, Serialize};
@@ -63,7 +64,7 @@ pub struct Step {
     /// The duration of an attempt.
     pub latency: Option<Duration>,
     /// The start of the response's body, or the reason.
-    pub detail: String,
+    pub detail: MaskedText,
     /// The replay job that made the attempt. Such a step does not change the event's state.
     pub replay: Option<u64>,
     /// Whether an attempt's destination belongs to the event's tenant. The name of a global one may also have a slash.
@@ -79,6 +80,11 @@ impl Step {
     /// The maximum length of [`Self::detail`] in bytes.
     pub const MAX_DETAIL: usize = 4 << 10;
 
+    /// Converts a reason to a [`Self::detail`].
+    pub fn mask(reason: &str) -> MaskedText {
+        Masker::default().mask_start(reason, Self::MAX_DETAIL)
+    }
+
     /// Creates a step that is not an attempt.
     pub fn new(kind: StepKind, destination: &str, detail: &str) -> Self {
         Self {
@@ -86,7 +92,7 @@ impl Step {
             destination: destination.to_owned(),
             status: None,
             latency: None,
-            detail: detail[..detail.floor_char_boundary(Self::MAX_DETAIL)].to_owned(),
+            detail: Self::mask(detail),
             replay: None,
             is_owned: false,
             is_circuit_open: false,

@@ -3,6 +3,7 @@
 //! That state shares the tables of progress records and backlogs, so it needs no migration and earlier releases ignore it.
 
 const DESTINATION_INCIDENT: &str = "(destination)";
+const LIMIT_INCIDENT: &str = "(limit)";
 
 /// A reserved key. Its encoding is part of the stored format.
 #[derive(Debug, Clone, Copy)]
@@ -25,6 +26,10 @@ pub enum ReservedKey<'a> {
     DestinationIncident(&'a str),
     /// The ordering key of a source's incident, by tenant and source.
     SourceIncident(&'a str, &'a str),
+    /// The destination of the incidents about limits. Earlier releases could not read those among [`Self::Incidents`].
+    LimitIncidents,
+    /// The ordering key of a limit's incident, by tenant and limit.
+    LimitIncident(&'a str, &'a str),
 }
 
 impl ReservedKey<'_> {
@@ -40,6 +45,17 @@ impl ReservedKey<'_> {
             Self::Incidents => "(incidents)".to_owned(),
             Self::DestinationIncident(name) => format!("{DESTINATION_INCIDENT}{name}"),
             Self::SourceIncident(tenant, source) => format!("(source){tenant}/{source}"),
+            Self::LimitIncidents => "(limit-incidents)".to_owned(),
+            Self::LimitIncident(tenant, limit) => format!("{LIMIT_INCIDENT}{tenant}/{limit}"),
+        }
+    }
+
+    /// Returns the destination that has the incident with this encoded ordering key.
+    pub fn incidents_with(key: &str) -> Self {
+        if key.starts_with(LIMIT_INCIDENT) {
+            Self::LimitIncidents
+        } else {
+            Self::Incidents
         }
     }
 

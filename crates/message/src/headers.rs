@@ -14,6 +14,8 @@ pub mod header {
     pub const PATH: &str = "ce-hookgatepath";
     /// The query string without the leading `?`.
     pub const QUERY: &str = "ce-hookgatequery";
+    /// The marks of the URLs to which Hookgate has sent the event on its way, by which it detects loops.
+    pub const VIA: &str = "ce-hookgatevia";
 
     /// Percent-encodes the value of a `ce-` header.
     pub fn encode(text: &str) -> String {

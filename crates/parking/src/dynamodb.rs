@@ -19,6 +19,7 @@ mod backlog_items;
 mod calls;
 mod identity;
 mod record;
+mod tenants;
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;

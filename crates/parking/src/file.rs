@@ -4,6 +4,7 @@
 pub(crate) mod backlog;
 pub(crate) mod backlog_tables;
 pub(crate) mod database;
+mod erasure;
 mod identity;
 pub mod layout;
 pub mod marker;

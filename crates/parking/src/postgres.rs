@@ -6,6 +6,7 @@
 mod backlog;
 mod identity;
 mod lookup;
+mod tenants;
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;

@@ -72,6 +72,7 @@ mod identity;
 mod on_disk;
 mod shared;
 mod table;
+mod tenants;
 
 everywhere! {
     guarded_events_sort_by_sequence_before_all_others

@@ -155,6 +155,14 @@ impl PayloadStore {
         Ok(false)
     }
 
+    /// Deletes all of a tenant's large bodies, except for the kept copies.
+    pub async fn delete_large(&self, tenant: &str) -> Result<(), PayloadError> {
+        for object in self.list(&format!("{LARGE}{tenant}/")).await? {
+            self.delete(&object.key).await?;
+        }
+        Ok(())
+    }
+
     /// Deletes a message's kept copy, if it has one. After a failure, the copy is left to the search for orphans.
     pub async fn delete_kept(&self, message: &Message) {
         if let Some(key) = kept_key(message) {

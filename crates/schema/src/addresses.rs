@@ -30,7 +30,7 @@ impl DestinationSettings {
             .collect()
     }
 
-    /// Removes the parts of URLs, and the values of headers, in which a file may have credentials.
+    /// Removes the parts of URLs, and the values of headers and parameters, in which a file may have credentials.
     pub fn hide_credentials(&mut self) {
         hide_urls(self.url.as_mut(), self.oauth2.as_mut());
         let mut values: Vec<_> = self
@@ -75,7 +75,12 @@ impl DestinationSettings {
 }
 
 fn hide_urls(url: Option<&mut String>, client: Option<&mut OAuth2Client>) {
-    let token_url = client.and_then(|client| client.token_url.as_mut());
+    let token_url = client.and_then(|client| {
+        for value in client.parameters.iter_mut().flat_map(BTreeMap::values_mut) {
+            *value = HIDDEN.into();
+        }
+        client.token_url.as_mut()
+    });
     for url in [url, token_url].into_iter().flatten() {
         *url = origin(url).unwrap_or_else(|| HIDDEN.into());
     }

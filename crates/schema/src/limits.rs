@@ -1,6 +1,6 @@
 //! The keys of a tenant's limits.
 
-use hookgate_config::units::{EventRate, Size};
+use hookgate_config::units::{EventRate, Size, Time};
 
 #[cfg(feature = "api")]
 use crate::api::NumberOrText;
@@ -10,6 +10,10 @@ settings! {
     /// single keys.
     #[derive(Debug, Clone)]
     pub struct LimitsTable {
+        /// How long [the history](../guides/history.md#retention-and-disk-space) keeps the tenant's events. Default:
+        /// `history.retention`, which also applies.
+        pub history_retention: Option<Time>,
+        api(Admin, String, "How long the history keeps the tenant's events, such as `7days`. `history.retention` also applies."),
         /// Maximum rate of new events per gateway process, as a number per second or as a string such as `"600/m"` or
         /// `"1000/h"`. Further events get 429. Default 0 (no limit).
         pub rate: Option<EventRate>,
@@ -21,10 +25,14 @@ settings! {
         /// Maximum size of a request body. Larger requests get 413. Default: the source's `max_body`, which also applies.
         pub max_body: Option<Size>,
         api(Admin, String, "The maximum size of a request body, such as `256KiB`."),
-        /// The number of events in [the backlog](../guides/failures.md#the-backlog) from which new events get 429. Default 1000000. 0
-        /// means no limit.
+        /// The number of events that are parked or in [the backlog](../guides/failures.md#the-backlog) from which new events get
+        /// 429. Default 1000000. 0 means no limit.
         pub max_backlog: Option<u64>,
-        api(Admin, u32, "The number of events in the backlog from which new events get 429."),
+        api(Admin, u32, "The number of waiting and parked events from which new events get 429."),
+        /// The total size of the tenant's backlog, parked events, large bodies and spill from which new events get 429. Default
+        /// `"0B"` (no limit).
+        pub max_stored: Option<Size>,
+        api(Admin, String, "The total size of the backlog, parked events and payloads from which new events get 429, such as `10GiB`."),
         /// Maximum total size of the tenant's [spilled events](../guides/limits.md#the-spill), each of which counts as at least 4 KiB.
         /// Further events get 429. Default `"1GiB"`.
         pub max_spill: Option<Size>,

@@ -30,6 +30,9 @@ use super::{ActiveConfig, ServiceError};
 /// The interval at which problems are reported and deletions are continued.
 const TICK: Duration = Duration::from_secs(1);
 
+/// The interval at which the file's tenants are recorded again. Another gateway or a restore may have changed the record.
+const RECORD_INTERVAL: Duration = Duration::from_secs(30);
+
 /// The management API, and the tenants that it defines.
 pub(super) struct ApiService {
     pub handler: Arc<Api>,
@@ -89,13 +92,26 @@ impl ApiService {
             Arc::clone(&clock),
             metrics.clone(),
         ));
-        Ok(Some(Arc::new(Self {
+        let service = Arc::new(Self {
             console: Arc::new(Console::new(Arc::clone(&handler), clock, metrics)),
             handler,
             follower,
             host,
             records,
-        })))
+        });
+        service.record_file_tenants();
+        Ok(Some(service))
+    }
+
+    /// Records the file's tenants in the control store, except in a worker, whose file need not have all. This method blocks.
+    fn record_file_tenants(&self) {
+        let role = self.host.context.load().active.loaded.settings.role;
+        if role != Role::Worker
+            && !self.follower.is_unreachable()
+            && let Err(error) = self.handler.record_file_tenants()
+        {
+            tracing::warn!(target: target::SERVE, %error, "the file's tenants cannot be recorded in the control store yet");
+        }
     }
 
     /// Rejects a reload that would move the store, take over a tenant of the API, or drop a key that tenants need. If the store is
@@ -126,7 +142,7 @@ impl ApiService {
             .map_or(Ok(()), |error| Err(error.to_string()))
     }
 
-    /// Applies a reload. The tenants are built again in the background.
+    /// Applies a reload. The tenants are built again in the background. This method blocks.
     pub fn configure(&self, active: Arc<ActiveConfig>, control: ControlSettings) {
         if control.audit_retention < self.host.settings().audit_retention {
             let now = Duration::from_millis(SystemClock.wall_ms());
@@ -139,6 +155,7 @@ impl ApiService {
         }
         self.host.configure(active, control);
         self.follower.rebuild();
+        self.record_file_tenants();
     }
 
     /// Sets the defaults of `api.ingress_url` and `api.console_url`.
@@ -171,15 +188,23 @@ impl ApiService {
     }
 
     /// Reports problems, records the control store, and finishes deletions. Never returns.
-    pub async fn watch(&self, gateway: &Gateway<Backends>, readiness: &Readiness) {
+    pub async fn watch(self: &Arc<Self>, gateway: &Gateway<Backends>, readiness: &Readiness) {
         let report = async {
             loop {
                 self.report(gateway, readiness);
                 sleep(TICK).await;
             }
         };
+        let record = async {
+            loop {
+                sleep(RECORD_INTERVAL).await;
+                let service = Arc::clone(self);
+                let _ = tokio::task::spawn_blocking(move || service.record_file_tenants()).await;
+            }
+        };
         tokio::join!(
             report,
+            record,
             deletion::run(self, gateway),
             self.records.maintain(&self.follower)
         );

@@ -1,4 +1,4 @@
-//! Reads each tenant's number of events in the backlog, and marks the tenants that have reached `max_backlog`.
+//! Reads each tenant's number of waiting and parked events, and marks the tenants that have reached `max_backlog`.
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -65,7 +65,7 @@ pub(super) async fn watch(
             .load()
             .quotas()
             .any(|(_, quota)| quota.limits.max_backlog.is_some());
-        let Some(store) = local.as_ref().or(remote).filter(|_| has_limit) else {
+        let Some(store) = local.as_ref().or(remote) else {
             gateway
                 .telemetry
                 .backlog_limits(0, has_limit && is_unusable);
@@ -84,7 +84,7 @@ pub(super) async fn watch(
                     tracing::warn!(target: target::MONITOR, error, "the size of the backlog cannot be read for `max_backlog`");
                 }
                 if read_at.elapsed() >= STALE_AFTER {
-                    apply(gateway, &HashMap::new(), true);
+                    apply(gateway, &HashMap::new(), has_limit);
                 }
             }
         }
@@ -93,12 +93,13 @@ pub(super) async fn watch(
 
 fn apply(gateway: &Gateway<Backends>, counts: &HashMap<String, u64>, is_stale: bool) {
     let tenants = gateway.tenants.load();
+    let storage = &gateway.pressure.storage;
+    storage.record(counts, |usage, events| usage.waiting_events = events);
     let mut full = 0;
     for (tenant, quota) in tenants.quotas() {
-        let (tenant, events) = (
-            tenant.as_str(),
-            counts.get(tenant.as_str()).copied().unwrap_or(0),
-        );
+        let tenant = tenant.as_str();
+        let usage = storage.usage(tenant);
+        let events = usage.waiting_events + usage.parked_events;
         match quota.observe_backlog(events) {
             Some(true) => tracing::warn!(
                 target: target::MONITOR, tenant, events, "a tenant has reached `max_backlog`: its new events get 429"

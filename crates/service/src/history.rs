@@ -7,6 +7,7 @@ use hookgate_telemetry::target;
 
 /// Passes the settings to the recorder. If the secrets of its database are unusable, the previous settings stay active.
 pub(super) fn configure(recorder: &Recorder, loaded: &LoadedConfig, fetched: &AwsEnvironment) {
+    recorder.set_file_retentions(loaded.settings.tenant_retentions.iter().cloned().collect());
     match loaded.history(fetched) {
         Ok(settings) => recorder.configure(settings),
         Err(problems) => {

@@ -12,6 +12,7 @@ mod change;
 mod check;
 mod compilers;
 mod consumers;
+mod erasure;
 mod history;
 mod monitor;
 mod payloads;
@@ -23,6 +24,7 @@ mod serving;
 mod start;
 pub mod stores;
 mod unused_bodies;
+mod usage;
 mod worker;
 
 use std::fmt::Display;

@@ -25,7 +25,10 @@ use tokio_util::task::AbortOnDropHandle;
 
 use super::consumers::{self, ConsumerListenerConfig};
 use super::monitor::Monitor;
-use super::{Addresses, Service, ServiceError, backlog_limit, payloads, process_limits, rejecting};
+use super::{
+    Addresses, Service, ServiceError, backlog_limit, erasure, payloads, process_limits, rejecting,
+    usage,
+};
 
 /// How long events in flight may take to finish after the gateway stops accepting deliveries. A claim that is still
 /// unsettled after that is safe to abandon.
@@ -109,9 +112,7 @@ impl Service {
         limits.max_connections = process_limits::raise_file_limit(limits.max_connections);
         let queue_limits = limits.clone();
         let consumers = consumers.map(|opened| opened.serve(queue_limits, Arc::clone(telemetry)));
-        let served = self
-            .serve_on((ingress, admin, api), limits, access, signals)
-            .await;
+        let served = Box::pin(self.serve_on((ingress, admin, api), limits, access, signals)).await;
         reload.abort();
         // After a second signal, exit without waiting for consumers.
         let waits = !matches!(served, Err(ServiceError::ForcedShutdown));
@@ -174,6 +175,7 @@ impl Service {
             () = signals.next() => Ok(()),
             () = monitor.watch() => Ok(()),
             () = backlog_limit::watch(&self.gateway, &self.worker.slot, &self.remote_parking) => Ok(()),
+            () = Box::pin(erasure::watch(self)) => Ok(()),
             () = rejecting::watch(&self.gateway, &self.worker.slot, self.remote_parking.iter().flatten().next()) => Ok(()),
             foreign = self.worker.stores.watch(&self.readiness) => Err(ServiceError::from_error(&foreign)),
             () = self.gateway.telemetry.summarize() => Ok(()),
@@ -199,6 +201,7 @@ impl Service {
             Arc::clone(&readiness),
         );
         monitor.take(&self.backend_findings);
+        let _usage_tasks = usage::start(self, &settings);
         let payload_tasks = payloads::start(&self.gateway, &settings).await;
         let telemetry = || Arc::clone(&self.gateway.telemetry);
         let (stop_ingress, ingress_stopped) = watch::channel(());

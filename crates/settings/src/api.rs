@@ -210,6 +210,11 @@ impl ApiSettings {
             .chain(&self.database_secrets)
     }
 
+    /// Returns `limits.history_retention`.
+    pub fn default_history_retention(&self) -> Option<Duration> {
+        self.default_limits.history_retention.map(|time| time.0)
+    }
+
     /// Returns the reference to the admin token.
     pub fn admin_token(&self) -> Option<&SecretRef> {
         self.admin_token.as_ref()

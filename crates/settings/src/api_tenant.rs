@@ -6,10 +6,11 @@ use std::mem::take;
 use std::path::Path;
 
 use hookgate_config::document::Document;
+use hookgate_config::problem::KeyPath;
 use hookgate_config::watch::read_regular;
 use hookgate_control::{ControlSettings, Location, RouteCoverage, TenantConfig};
 use hookgate_worker::hosted::preview::{Audience, Previewer};
-use hookgate_worker::hosted::{TenantPlan, tables};
+use hookgate_worker::hosted::{KeptParts, TenantPlan, tables};
 
 use super::aws_environment::AwsEnvironment;
 use super::problem::Problems;
@@ -43,6 +44,8 @@ pub struct ApiTenant {
     pub sources: Vec<SourceSettings>,
     /// The problems that have been found so far.
     pub problems: Problems,
+    /// The destinations and filters that need not be built.
+    pub kept: KeptParts,
     delivery: tables::Tenant,
 }
 
@@ -88,7 +91,12 @@ impl LoadedConfig {
             .unwrap_or_default();
         let written = config.tenants.entry(tenant.name.clone()).or_default();
         let delivery = written.take_delivery();
+        let skipped = tenant
+            .skipped
+            .as_ref()
+            .map(|skipped| skipped.destinations.clone());
         ApiTenant {
+            kept: KeptParts::skipping(skipped.unwrap_or_default()),
             sources: validate::api_tenant(config, &self.settings, &mut problems),
             problems,
             delivery,
@@ -138,14 +146,21 @@ impl LoadedConfig {
     pub fn tenant_plan(&self, config: &TenantConfig, tenant: &mut ApiTenant) -> TenantPlan {
         let sources = worker::routed(&tenant.sources, &tenant.problems);
         let delivery = take(&mut tenant.delivery);
+        let urls = delivery.destinations.iter().filter_map(|(name, to)| {
+            let at = KeyPath::new(&["tenants", &config.name, "destinations", name]);
+            Some((at, to.url.as_deref()?))
+        });
+        let loops = crate::loops::warnings(&self.settings, &tenant.sources, urls);
         let sections = &self.settings.worker.sections;
         let (plan, found) = sections.tenant_plan(
             (&config.name, delivery),
+            take(&mut tenant.kept),
             &sources,
             &TenantEnvironment(config),
         );
         let mut problems = tenant.problems.none();
         problems.add_all(found);
+        problems.add_all(loops);
         problems.add_all(worker::unsearchable(&tenant.sources, sections).collect());
         tenant.problems.extend_new(problems);
         plan

@@ -6,6 +6,7 @@ use std::time::Duration;
 use hookgate_ingest::tenants::{RateLimit, TenantLimits};
 use hookgate_schema::LimitsTable;
 
+use super::api::ApiSettings;
 use super::problem::{KeyPath, Problem, Problems};
 use super::units::EventRate;
 
@@ -51,12 +52,24 @@ pub(super) fn effective(overrides: &LimitsTable, defaults: &LimitsTable) -> Tena
             .and_then(|rate| with_burst(rate, burst)),
         max_body: overrides.max_body.or(defaults.max_body).map(|size| size.0),
         max_backlog: Some(max_backlog).filter(|max| *max > 0),
+        max_stored: overrides
+            .max_stored
+            .or(defaults.max_stored)
+            .map(|size| size.0 as u64)
+            .filter(|max| *max > 0),
         max_spill: Some(
             overrides
                 .max_spill
                 .or(defaults.max_spill)
                 .map_or(MAX_SPILL, |size| size.0) as u64,
         ),
+    }
+}
+
+impl ApiSettings {
+    /// Returns the limits of a tenant that has set `overrides`.
+    pub fn tenant_limits(&self, overrides: &LimitsTable) -> TenantLimits {
+        effective(overrides, &self.default_limits)
     }
 }
 
@@ -87,6 +100,17 @@ pub(super) fn validate<'a>(
                 ));
             }
         }
+        if limits
+            .max_spill
+            .zip(effective(limits, defaults).max_stored)
+            .is_some_and(|(spill, stored)| spill.0 as u64 > stored)
+        {
+            let problem = Problem::warning(
+                at.then("max_spill"),
+                "`max_stored` is lower, and also applies to the spill",
+            );
+            problems.add_new(problem.hint("raise `max_stored`"));
+        }
         if limits.burst.is_some() && rate.is_none() {
             problems.add_new(Problem::warning(
                 at.then("burst"),
@@ -110,6 +134,42 @@ pub(super) fn validate<'a>(
             );
         }
     }
+}
+
+/// Adds the problems of `history_retention` in `[limits]` and in each tenant's limits. `max_age` is `history.retention`.
+pub(super) fn validate_retention(
+    config: &crate::Config,
+    max_age: Option<Duration>,
+    problems: &mut Problems,
+) {
+    let tenants = config.tenants.iter();
+    let tenants =
+        tenants.map(|(name, tenant)| (KeyPath::new(&["tenants", name, "limits"]), &tenant.limits));
+    for (at, limits) in tenants.chain([(KeyPath::new(&["limits"]), &config.limits)]) {
+        let Some(own) = limits.history_retention else {
+            continue;
+        };
+        let at = at.then("history_retention");
+        problems.add_new(match max_age {
+            _ if own.0.is_zero() => Problem::error(at, "the value must be greater than zero"),
+            None => Problem::warning(at, "this key has no effect without `[history]`"),
+            Some(max_age) if max_age < own.0 => {
+                Problem::warning(at, "`history.retention` is shorter, and also applies")
+            }
+            Some(_) => continue,
+        });
+    }
+}
+
+/// Returns the `history_retention` of each tenant of the file to which one applies.
+pub(super) fn retentions(config: &crate::Config) -> Vec<(String, Duration)> {
+    let default = config.limits.history_retention;
+    let tenants = config.tenants.iter();
+    tenants
+        .filter_map(|(name, tenant)| {
+            Some((name.clone(), tenant.limits.history_retention.or(default)?.0))
+        })
+        .collect()
 }
 
 #[cfg(test)]
@@ -160,5 +220,10 @@ mod tests {
             (Some(1_024), Some(1_000_000))
         );
         assert_eq!(effective_for("max_backlog = 0").max_backlog, None);
+        assert_eq!(
+            ["", "max_stored = '0B'", "max_stored = '1KiB'"]
+                .map(|text| effective_for(text).max_stored),
+            [None, None, Some(1_024)]
+        );
     }
 }

@@ -154,6 +154,8 @@ pub struct Settings {
     pub claim_ttl: Option<Duration>,
     /// The timeouts, the allowed clock skew and the queue's deduplication window.
     pub timing: Timing,
+    /// The `history_retention` of each tenant of the file to which one applies.
+    pub tenant_retentions: Vec<(String, Duration)>,
     /// The maximum size of a queue message, in bytes.
     pub max_message: usize,
     /// The store for large and spilled events, if there is one.

@@ -108,7 +108,7 @@ impl LoadedConfig {
                 state,
                 policy,
                 metrics,
-                tenant_version: None,
+                tenant_version: 0.into(),
             }
         };
         let sources = sources.into_iter().map(&mut build).collect();

@@ -83,6 +83,7 @@ pub(super) fn validate(mut config: Config, directory: &Path, problems: &mut Prob
         secret_refresh: config.aws.secret_refresh(),
         claim_ttl: fixed(config.store.claim_ttl),
         timing: backends::timing(config, problems),
+        tenant_retentions: limits::retentions(config),
         max_message: config.queue.max_message.0,
         sources: sources::sources(config, directory, problems).into(),
     };
@@ -126,6 +127,12 @@ fn validate_limits(config: &Config, settings: &Settings, problems: &mut Problems
         .iter()
         .map(|(name, tenant)| (name.as_str(), &tenant.limits));
     limits::validate(&config.limits, tenants, max_body, problems);
+    let history = settings.worker.sections.unavailable_history();
+    limits::validate_retention(
+        config,
+        history.map(|history| history.retention.max_age),
+        problems,
+    );
 }
 
 fn relations(settings: &Settings, problems: &mut Problems) {

@@ -157,6 +157,11 @@ pub(super) fn validate(settings: &Settings, problems: &mut Problems) {
             message,
         ));
     }
+    found.add_all(crate::loops::warnings(
+        settings,
+        &settings.sources,
+        sections.destination_urls(),
+    ));
     found.add_all(unsearchable(&settings.sources, sections).collect());
     problems.extend_new(found);
 }

@@ -11,9 +11,12 @@ mod payloads;
 mod registry;
 mod source;
 pub mod target;
+mod tenant_series;
+mod usage;
 
+use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use hookgate_backend::delivery::Name;
@@ -47,6 +50,7 @@ const SLOW_RESPONSE_THRESHOLD: Duration = Duration::from_secs(1);
 /// All of the gateway's metrics, and the rate limiters of its log.
 pub struct Telemetry {
     registry: Registry,
+    series: Mutex<HashMap<String, tenant_series::TenantSeries>>,
     shows_idle: AtomicBool,
     deliveries: Family<DeliveryLabels, Counter>,
     rejected: Family<RejectLabels, Counter>,
@@ -84,6 +88,8 @@ pub struct Telemetry {
     control: ControlMetrics,
     /// The metrics of large and spilled events.
     pub payloads: payloads::PayloadMetrics,
+    /// How much of their limits the tenants use.
+    pub usage: usage::UsageMetrics,
     /// The metrics of the listeners' certificates.
     pub certificates: certificates::CertificateMetrics,
     sources_unavailable: Gauge,
@@ -109,17 +115,17 @@ impl Telemetry {
 
     /// Counts an event that was sent to the queue without a claim.
     pub fn unclaimed(&self, source: &SourceMetrics) {
-        self.unclaimed.get_or_create(&source.labels()).inc();
+        self.increment(source, &self.unclaimed, source.labels());
     }
 
     /// Counts a known event that was sent to the queue again because its redelivery was requested.
     pub fn redelivered(&self, source: &SourceMetrics) {
-        self.redelivered.get_or_create(&source.labels()).inc();
+        self.increment(source, &self.redelivered, source.labels());
     }
 
     /// Counts an event whose body recently arrived with a different id.
     pub fn unstable_id(&self, source: &SourceMetrics) {
-        self.unstable_ids.get_or_create(&source.labels()).inc();
+        self.increment(source, &self.unstable_ids, source.labels());
     }
 
     /// Returns the numbers of visible and in-flight messages that were last recorded, if any were.
@@ -184,28 +190,15 @@ impl Telemetry {
             tenant: tenant.to_string(),
             source: source.to_string(),
         };
+        self.series()
+            .entry(metrics.tenant.clone())
+            .or_default()
+            .sources
+            .insert(metrics.source.clone());
         if self.shows_idle() {
             metrics.counters();
         }
         metrics
-    }
-
-    /// Removes the series that every source has, so that sources that come and go do not accumulate.
-    pub fn remove_source(&self, metrics: &SourceMetrics) {
-        let tenant = || metrics.tenant.clone();
-        let source = || metrics.source.clone();
-        for outcome in OutcomeLabel::ALL {
-            self.deliveries.remove(&metrics.outcome_labels(outcome));
-        }
-        for step in Step::ALL {
-            let labels = labels::SourceStepLabels {
-                tenant: tenant(),
-                source: source(),
-                step: step.name(),
-            };
-            self.source_steps.count.remove(&labels);
-            self.source_steps.seconds.remove(&labels);
-        }
     }
 
     /// Logs a summary of delivery outcomes once a minute. Never returns.
@@ -242,15 +235,13 @@ impl Telemetry {
             source: source.source.clone(),
             reason,
         };
-        self.rejected.get_or_create(&labels).inc();
+        self.increment(source, &self.rejected, labels);
     }
 
     /// Counts a new event that was rejected at a limit.
     pub fn limited(&self, source: &SourceMetrics, limit: &'static str) {
         let tenant = source.tenant.clone();
-        self.limited
-            .get_or_create(&labels::LimitLabels { tenant, limit })
-            .inc();
+        self.increment(source, &self.limited, labels::LimitLabels { tenant, limit });
     }
 
     /// Records the number of tenants whose backlog is full, and whether the counts are too old to be used.
@@ -314,12 +305,12 @@ impl Telemetry {
             secret: secret.to_owned(),
             place: index as u64,
         };
-        self.keys.get_or_create(&labels).inc();
+        self.increment(source, &self.keys, labels);
     }
 
     /// Counts an event whose id was seen before with different content.
     pub fn same_id(&self, source: &SourceMetrics) {
-        self.same_id.get_or_create(&source.labels()).inc();
+        self.increment(source, &self.same_id, source.labels());
     }
 
     /// Records the age of a signature in milliseconds. The age is negative if the timestamp is in the future.

@@ -30,6 +30,7 @@ impl Default for Telemetry {
         let mut all = Self {
             registry: Registry::with_prefix("hookgate"),
             shows_idle: AtomicBool::new(true),
+            series: std::sync::Mutex::default(),
             deliveries: Family::default(),
             rejected: Family::default(),
             faults: Family::default(),
@@ -73,6 +74,7 @@ impl Default for Telemetry {
             control: ControlMetrics::default(),
             certificates: super::certificates::CertificateMetrics::default(),
             payloads: super::payloads::PayloadMetrics::default(),
+            usage: super::usage::UsageMetrics::default(),
             unroutable_lines: LogLimiter::new(&lines),
             connection_lines: RejectionLimiters::new(&lines),
             key_lines: LogLimiter::new(&lines),
@@ -96,6 +98,7 @@ impl Default for Telemetry {
         all.certificates.clone().register(&mut all.registry);
         hookgate_trace::register_metrics(&mut all.registry);
         all.payloads.clone().register(&mut all.registry);
+        all.usage.clone().register(&mut all.registry);
         all
     }
 }

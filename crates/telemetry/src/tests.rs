@@ -111,6 +111,15 @@ fn the_documented_metrics_match_the_code() {
 }
 
 #[test]
+fn a_deleted_tenant_leaves_no_series() {
+    let telemetry = used();
+    for (deleted, remains) in [("other", true), ("t", false)] {
+        telemetry.remove_tenant(deleted);
+        assert_eq!(telemetry.encode().contains(r#"tenant="t""#), remains);
+    }
+}
+
+#[test]
 fn a_sample_carries_its_labels_in_lower_case_words() {
     let text = used().encode();
     let has = |line: &str| assert!(text.lines().any(|found| found == line), "{line}\n{text}");

@@ -10,6 +10,7 @@ use hookgate_config::problem::nearest;
 use hookgate_delivery::breaker::{Breaker, state_name};
 use hookgate_delivery::clock::wall_ms;
 use hookgate_delivery::destination::{Deliver, Destinations};
+use hookgate_delivery::parking::backlog::settings::BacklogSettings;
 use hookgate_delivery::parking::command::{Command, RelatedStores, SkipUnit, scope_of};
 use hookgate_delivery::parking::kept::KeptBodies;
 use hookgate_delivery::parking::{Parking, ParkingError};
@@ -275,7 +276,18 @@ impl<'a, P: Parking> AdminRoutes<'a, P> {
         let breaker = destination.breaker;
         match (self.backlog.zip(destination.stored_pause), is_paused) {
             (Some((backlog, stored)), _) => {
-                if let Err(error) = backlog.set_paused(name, is_paused, (stored, breaker)).await {
+                let change = async {
+                    if is_paused {
+                        BacklogSettings::pause_as_operator(
+                            &*backlog.backlog.store,
+                            name,
+                            wall_ms(),
+                        )
+                        .await?;
+                    }
+                    backlog.set_paused(name, is_paused, (stored, breaker)).await
+                };
+                if let Err(error) = change.await {
                     return text(StatusCode::INTERNAL_SERVER_ERROR, format!("{error}\n"));
                 }
             }

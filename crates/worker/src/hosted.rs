@@ -24,7 +24,7 @@ pub use crate::config::admin::AdminEndpoint;
 pub use crate::config::coverage::RoutedSource;
 pub use crate::config::history::check_history;
 pub use crate::config::sections::{ApiUse, ParsedSections, WorkerSections};
-pub use crate::config::tenant::TenantPlan;
+pub use crate::config::tenant::{KeptParts, TenantPlan};
 pub use crate::local_stores::LocalStores;
 pub use crate::sample::{SampleFailure, SampleResult};
 

@@ -10,12 +10,11 @@ use hookgate_engine::reshape::Reshaper;
 use hookgate_engine::reshape::input::InputCache;
 use hookgate_engine::reshape::script::{Script, any_passes};
 use hookgate_engine::routing::route::{LIST_SEPARATOR, Route, RouteIndex};
+use hookgate_mask::{MASK, is_credential_name};
 use hookgate_message::{KeptNames, Message, Received};
 use hookgate_template::program::Item;
 use http_body_util::BodyExt as _;
 use percent_encoding::percent_decode_str;
-
-const MASK: &str = "***";
 
 /// The maximum number of requests for a destination, and the total size from which it gets no further ones.
 const MAX_REQUESTS: usize = 20;
@@ -111,7 +110,7 @@ pub struct Previewer {
     pub(crate) destinations: HashMap<String, PreviewedDestination>,
 }
 
-/// Masks signatures before a template can copy them.
+/// Masks signatures and tokens before a template can copy them.
 fn mask_signatures(event: &mut Received<'_>, kept_names: &KeptNames) {
     for (_, value) in event
         .context
@@ -124,7 +123,8 @@ fn mask_signatures(event: &mut Received<'_>, kept_names: &KeptNames) {
     if let Some(query) = &mut event.context.query {
         let pairs = query.split('&').map(|pair| match pair.split_once('=') {
             Some((name, _))
-                if kept_names.is_signature(&percent_decode_str(name).decode_utf8_lossy()) =>
+                if is_credential_name(name)
+                    || kept_names.is_signature(&percent_decode_str(name).decode_utf8_lossy()) =>
             {
                 format!("{name}={MASK}")
             }
@@ -142,6 +142,8 @@ impl Previewer {
         let mut preview = Preview::default();
         let cache = InputCache::default();
         for previewed in &self.routes {
+            // Scripts may never wait, and the caller's timeout applies only when this task does.
+            tokio::task::yield_now().await;
             let (result, reason) = previewed.result(&event, &cache).await;
             let mut to = previewed.route.to.clone();
             to.retain(|name| self.destinations.contains_key(name));
@@ -247,6 +249,7 @@ impl PreviewedDestination {
         let mut bytes = 0;
         shown.items = items.len();
         for index in 0..items.len().min(MAX_REQUESTS) {
+            tokio::task::yield_now().await;
             let item = items.event(event, index);
             let locate = |failed| items.locate(failed, index);
             let rendered = self

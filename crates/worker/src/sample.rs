@@ -153,7 +153,9 @@ fn diagnose(cause: FailureCause, is_signed: bool) -> (&'static str, &'static str
             "the connection ended without a response",
             "check the application's log, whether it expects https://, and whether it requires a `client_certificate`",
         ),
-        FailureCause::Request => ("the request is invalid", "check `url` and `headers`"),
+        FailureCause::Request | FailureCause::Loop => {
+            ("the request is invalid", "check `url` and `headers`")
+        }
         FailureCause::Status(status) => match status.as_u16() {
             401 | 403 if is_signed => (
                 "authentication failed",

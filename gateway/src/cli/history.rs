@@ -159,12 +159,10 @@ fn find(
         return Ok(found);
     }
     warn_of_gaps(&store.gaps(0, u64::MAX)?, err)?;
-    let hint = match store.start()? {
-        0 => "`hookgate history search` lists the recorded events".to_owned(),
-        start => format!(
-            "events that arrived before {} have been removed",
-            time(start)
-        ),
+    let filter = source_filter.filter();
+    let hint = match store.removed_period(&filter)? {
+        None => "`hookgate history search` lists the recorded events".to_owned(),
+        Some(removed) => removed.describe(&filter),
     };
     Err(AdminClientError::Absent(format!(
         "the history has no event or delivery with the id `{}`\nhint: {hint}",

@@ -6,6 +6,7 @@
 
 mod application;
 pub mod endless_template;
+pub mod noisy_tenant;
 mod qhook;
 pub mod relay;
 pub mod sustained;

@@ -9,6 +9,7 @@
 //! | `compare` | compares two builds on that work |
 //! | `sustained` | looks for pauses and growth under a long load |
 //! | `endless-template` | measures the delay that one tenant's looping template causes for others |
+//! | `noisy-tenant` | fails if a tenant that exhausts disk, memory and history affects another |
 //! | `idle`, `connections`, `tenants`, `fill` | measure start time, memory and disk use (see [`footprint`]) |
 //! | `serve RUNG` | serves rung 1 (plain hyper), 2 (native HMAC) or 3 (the plugin in a new sandbox instance) |
 //! | `sandbox` | alternates native and sandboxed verification on one thread and prints the medians |
@@ -86,6 +87,7 @@ static ALLOCATOR: MiMalloc = MiMalloc;
 
 const USAGE: &str = "ladder end-to-end HOOKGATE QHOOK ROUNDS OUTPUT.json, ladder relay ADDRESS, \
     ladder compare HOOKGATE HOOKGATE [ROUNDS], ladder sustained HOOKGATE SECONDS, ladder endless-template HOOKGATE, \
+    ladder noisy-tenant HOOKGATE SECONDS, \
     ladder idle HOOKGATE, ladder connections HOOKGATE COUNT, ladder tenants HOOKGATE COUNT [all-metrics], \
     ladder fill HOOKGATE MESSAGES [with-claims], \
     ladder serve 1|2|3, ladder sandbox, ladder sign LENGTH COUNT, \
@@ -152,6 +154,9 @@ fn measure(arguments: &[&str]) -> queue::Result<()> {
         ["compare", old, new, rounds] => end_to_end::compare([old, new], number(rounds)),
         ["sustained", gateway, seconds] => end_to_end::sustained::measure(gateway, number(seconds)),
         ["endless-template", gateway] => end_to_end::endless_template::measure(gateway),
+        ["noisy-tenant", gateway, seconds] => {
+            end_to_end::noisy_tenant::measure(gateway, number(seconds))
+        }
         ["idle", gateway] => footprint::idle(gateway),
         ["connections", gateway, count] => footprint::connections(gateway, number(count)),
         ["tenants", gateway, count] => {

@@ -50,7 +50,7 @@ impl Program {
         Self::start(program, "serve", &directory.join("hookgate.toml"), text)
     }
 
-    /// Starts `hookgate serve` with the files of `hookgate init`. Only the ports, and the source's name and secret, differ.
+    /// Starts `hookgate serve` with the files of `hookgate init`. Only the ports, the admin token, and the source's name and secret, differ.
     pub fn initialize(program: &str, directory: &Path, application: SocketAddr) -> Result<Self> {
         let config = directory.join("hookgate.toml");
         let output = Command::new(program)
@@ -63,6 +63,7 @@ impl Program {
             return Err(String::from_utf8_lossy(&output.stderr).into());
         }
         std::fs::write(directory.join("github.key"), SECRET)?;
+        std::fs::write(directory.join("admin.key"), crate::api::KEY)?;
         let mut text = std::fs::read_to_string(config)?.replace("sources.github", "sources.gh");
         for port in [":8080", ":8081", ":8082"] {
             text = text.replace(port, ":0");

@@ -85,7 +85,7 @@ pub fn gateway(plugin: Arc<dyn Plugin>, policy: SourcePolicy) -> Arc<Gateway<Mem
     let source = Source {
         quota: Arc::default(),
         metrics: telemetry.source(&tenant, &name),
-        tenant_version: None,
+        tenant_version: 0.into(),
         tenant,
         name,
         state: Ok(ReadySource {

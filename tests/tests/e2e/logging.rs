@@ -88,7 +88,7 @@ fn line<'a>(log: &'a str, description: &str) -> &'a str {
 #[tokio::test]
 async fn every_rejection_is_logged_with_actual_and_allowed_values() {
     let fixture = fixture("info").await;
-    let path = format!("/in/acme/{}", "x".repeat(100));
+    let path = format!("/in/acme/{}", "x".repeat(63));
     assert_eq!(fixture.post(&path, &[], b"").await, 404);
     let large = vec![b'x'; (64 << 10) + 1];
     assert_eq!(fixture.post("/in/acme/orders", &[], &large).await, 413);

@@ -26,6 +26,12 @@ const MAX_CONTEXT: usize = 8 * 1024;
 /// The minimum space for headers in the `hookgate` attribute, in bytes, regardless of the length of the path and query.
 const MIN_HEADER_BYTES: usize = 1024;
 
+/// The header by which workers detect loops.
+static VIA: HeaderName = HeaderName::from_static(hookgate_message::header::VIA);
+
+/// No worker sends a longer value of [`VIA`].
+const MAX_VIA: usize = 128;
+
 /// The inputs from which a queue message is built.
 #[derive(Debug, Clone)]
 pub struct Envelope<'a> {
@@ -304,6 +310,14 @@ impl Envelope<'_> {
                 .iter()
                 .filter(|(_, value)| !redact::holds_token(value, self.tokens))
         };
+        // This header comes first, because a loop would never end if it were omitted.
+        let via = headers
+            .get(&VIA)
+            .filter(|value| value.len() <= MAX_VIA && !redact::holds_token(value, self.tokens));
+        let via = via.filter(|_| !self.signature_headers.contains(&VIA));
+        if let Some(value) = via {
+            write(json, &VIA, value);
+        }
         if self.kept_signatures.is_some() {
             for (name, value) in shown().filter(|(name, _)| self.is_kept(name)) {
                 write(json, name, value);
@@ -322,6 +336,7 @@ impl Envelope<'_> {
             if self.signature_headers.contains(name)
                 || redact::is_withheld(name)
                 || hop_by_hop.contains(name)
+                || (via.is_some() && *name == VIA)
                 || self.is_kept(name)
             {
                 continue;

@@ -171,6 +171,8 @@ pub struct ReceiveRequest {
     /// The number of messages that the consumer can hold in total. If set, each message group gets an equal share of it,
     /// so that the consumer can process more groups concurrently. Otherwise one group may fill the response, as in SQS.
     pub capacity: Option<usize>,
+    /// The tenants whose messages are left in the queue.
+    pub skipped: Vec<super::TenantId>,
     /// The visibility timeout for the returned messages.
     pub visibility: Duration,
     /// How long to wait for a message to become available (long polling).

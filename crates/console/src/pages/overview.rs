@@ -3,12 +3,12 @@
 use std::sync::Arc;
 
 use hookgate_control::{
-    Activity, Backlog, Health, LatestResults, ParkedKey, QueueStatus, Tenant, TenantState,
+    Activity, Backlog, Health, LatestResults, ParkedKey, QueueStatus, Tenant, TenantState, Usage,
 };
 use maud::{Markup, Render, html};
 
 use super::destinations::{self, Destination};
-use super::{parked, setup};
+use super::{parked, setup, usage};
 use crate::client::Result;
 use crate::model::List;
 use crate::view::chart::{Chart, Series, queue_gauge};
@@ -252,7 +252,11 @@ pub(crate) async fn show(visit: Arc<Visit>) -> Result<Reply> {
             Ok(_) => visit.get("/health").await,
             Err(problem) => Err(problem.clone()),
         };
-        (activity, health)
+        let used = match visit.tenant {
+            Some(_) => visit.get::<Usage>("/usage").await.ok(),
+            None => None,
+        };
+        (activity, health, used)
     };
     let parking = async {
         let backlogs: Result<List<Backlog>> = visit.get("/backlogs").await;
@@ -269,7 +273,8 @@ pub(crate) async fn show(visit: Arc<Visit>) -> Result<Reply> {
             None => visit.get::<List<Tenant>>("/tenants?limit=1").await.err(),
         }
     };
-    let ((activity, health), (backlogs, keys), control) = tokio::join!(history, parking, control);
+    let ((activity, health, used), (backlogs, keys), control) =
+        tokio::join!(history, parking, control);
     let has_traffic = |Activity { total, .. }: &Activity| {
         total.accepted + total.duplicate + total.rejected + total.delivered + total.failed > 0
     };
@@ -285,6 +290,7 @@ pub(crate) async fn show(visit: Arc<Visit>) -> Result<Reply> {
             }
             @if let Some(problem) = queue.as_ref().and_then(|queue| queue.disk_problem.as_ref()) { (notice("bad", problem, None)) }
             @for problem in control.iter().chain(health.as_ref().err()).chain(keys.as_ref().err()) { (problem) }
+            @if let Some(used) = &used { (usage::warnings(used)) }
             (advice)
             (attention(&visit, &health, &backlogs, &keys))
             @if let Ok(activity) = &activity { (gaps(&activity.gaps)) }
@@ -292,6 +298,7 @@ pub(crate) async fn show(visit: Arc<Visit>) -> Result<Reply> {
                 @if let Ok(activity) = &activity { @for chart in &CHARTS { (chart.draw(activity)) } }
                 @if let Some(queue) = &queue { (queue_card(queue)) }
             }
+            @if let Some(used) = &used { (usage::card(used)) }
         }
     };
     let periods = html! {

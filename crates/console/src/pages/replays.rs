@@ -174,6 +174,7 @@ pub(crate) async fn show(visit: Arc<Visit>) -> Result<Reply> {
     let is_running = matches!(job.state.as_str(), "waiting" | "selecting" | "running");
     let body = html! {
         div data-refresh=[is_running.then_some(1)] data-progress {
+            @for warning in &job.warnings { (finding("warn", warning)) }
             @if is_running && !job.waiting_for.is_empty() {
                 (notice("warn", &format!("the job waits for {}", job.waiting_for.join(", ")), Some("it continues when the destination is resumed or recovers")))
             }

@@ -39,6 +39,8 @@ impl Render for Problem {
 }
 
 pub(crate) fn gaps(gaps: &[Gap]) -> Markup {
+    // The API describes removed events in a warning.
+    let gaps: Vec<_> = gaps.iter().filter(|gap| !gap.is_removed).collect();
     html! {
         @if let Some((first, last)) = gaps.first().zip(gaps.iter().map(|gap| gap.end).max()) {
             div.notice.warn {

@@ -22,6 +22,18 @@ pub(crate) fn count(value: u64, noun: &str) -> String {
     )
 }
 
+/// Formats a size in the largest unit that fits.
+pub(crate) fn bytes(size: u64) -> String {
+    let units = [(40, "TiB"), (30, "GiB"), (20, "MiB"), (10, "KiB")];
+    match units.into_iter().find(|(shift, _)| size >> shift > 0) {
+        Some((shift, unit)) => {
+            let tenths = size.saturating_mul(10) >> shift;
+            format!("{}.{} {unit}", tenths / 10, tenths % 10)
+        }
+        None => count(size, "byte"),
+    }
+}
+
 /// Formats milliseconds in the largest unit that fits.
 pub(crate) fn duration(millis: u64) -> String {
     match millis {

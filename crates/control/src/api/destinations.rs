@@ -39,17 +39,39 @@ fn full_name(tenant: &Scoped, name: &str) -> ApiResult<String> {
 }
 
 /// Returns a destination's status, after pausing or resuming it if `is_paused` is set.
-async fn status(tenant: &Scoped, name: &str, is_paused: Option<bool>) -> ApiResult<Response> {
+async fn status(
+    tenant: &Scoped,
+    name: &str,
+    is_paused: Option<bool>,
+    is_dry_run: bool,
+) -> ApiResult<Response> {
     let full_name = full_name(tenant, name)?;
+    let is_restricted = tenant.scope.is_restricted();
+    if is_restricted && is_paused == Some(false) {
+        let name = full_name.clone();
+        let current =
+            tenant.delivery(|host| async move { Ok(host.destination_status(&name).await?) });
+        if current.await?.paused_by_admin {
+            return Err(ApiError::forbidden(
+                "",
+                "an admin has paused this destination\nhint: ask an admin to resume it",
+            ));
+        }
+    }
+    let is_paused = is_paused.filter(|_| !is_dry_run);
     if let Some(is_paused) = is_paused {
         let action = if is_paused { "pause" } else { "resume" };
         tenant.audit(action, format!("destinations/{name}")).await?;
     }
     // A tenant must not be able to make other tenants wait for a new reading.
-    let backlogs = (!tenant.scope.is_restricted()).then(|| tenant.backlogs());
+    let backlogs = (!is_restricted).then(|| tenant.backlogs());
     let status = tenant.delivery(|host| async move {
         if let Some(is_paused) = is_paused {
-            host.set_paused(&full_name, is_paused).await?;
+            if is_paused && !is_restricted {
+                host.pause_as_admin(&full_name).await?;
+            } else {
+                host.set_paused(&full_name, is_paused).await?;
+            }
             backlogs.inspect(|backlogs| backlogs.invalidate());
         }
         Ok(host.destination_status(&full_name).await?)
@@ -78,7 +100,7 @@ async fn get_destination_status(
     tenant: Scoped,
     Path((_, name)): Path<(String, String)>,
 ) -> ApiResult<Response> {
-    status(&tenant, &name, None).await
+    status(&tenant, &name, None, false).await
 }
 
 /// Pauses a destination, for all workers and across restarts. Its events wait in its backlog.
@@ -91,10 +113,10 @@ async fn pause_destination(
     Path((_, name)): Path<(String, String)>,
     call: Call,
 ) -> ApiResult<Response> {
-    status(&tenant, &name, (!call.is_dry_run).then_some(true)).await
+    status(&tenant, &name, Some(true), call.is_dry_run).await
 }
 
-/// Resumes a destination.
+/// Resumes a destination. A tenant token cannot end the pause of an admin.
 #[utoipa::path(
     post, path = "/tenants/{tenant}/destinations/{name}/resume", tag = "destinations", params(("tenant" = String, Path), ("name" = String, Path), DryRun),
     responses((status = OK, description = "The status", body = DestinationStatus)),
@@ -104,7 +126,7 @@ async fn resume_destination(
     Path((_, name)): Path<(String, String)>,
     call: Call,
 ) -> ApiResult<Response> {
-    status(&tenant, &name, (!call.is_dry_run).then_some(false)).await
+    status(&tenant, &name, Some(false), call.is_dry_run).await
 }
 
 /// Sends a sample event of the type `hookgate.test` from this gateway, and explains a failure.
@@ -129,7 +151,7 @@ async fn get_global_destination_status(
     all: Scoped,
     Path(name): Path<String>,
 ) -> ApiResult<Response> {
-    status(&all, &name, None).await
+    status(&all, &name, None, false).await
 }
 
 /// Pauses a global destination, for all tenants.
@@ -142,7 +164,7 @@ async fn pause_global_destination(
     Path(name): Path<String>,
     call: Call,
 ) -> ApiResult<Response> {
-    status(&all, &name, (!call.is_dry_run).then_some(true)).await
+    status(&all, &name, Some(true), call.is_dry_run).await
 }
 
 /// Resumes a global destination.
@@ -155,7 +177,7 @@ async fn resume_global_destination(
     Path(name): Path<String>,
     call: Call,
 ) -> ApiResult<Response> {
-    status(&all, &name, (!call.is_dry_run).then_some(false)).await
+    status(&all, &name, Some(false), call.is_dry_run).await
 }
 
 /// Sends a sample event to a global HTTP destination, if this gateway runs a worker.

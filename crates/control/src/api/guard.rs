@@ -13,6 +13,7 @@ use axum::response::Response;
 use super::PREFIX;
 use super::permits::PermitPurpose;
 use super::state::ApiState;
+use super::throttle::LoginQueue;
 use crate::access::{self, Actor};
 use crate::keys::TokenDigest;
 use crate::problem::{ApiError, ApiResult};
@@ -48,16 +49,18 @@ pub(super) async fn authenticate(
     token: TokenDigest,
     peer: IpAddr,
 ) -> ApiResult<Actor> {
-    // Failed logins must not lock out the operator.
     if let Some(actor) = state.control.configured_actor(token) {
         return Ok(actor);
     }
-    let tenant = state.throttles.admit_login(peer, token)?;
-    let lookup = state.look_up(
-        tenant.as_deref(),
-        PermitPurpose::TokenLookup,
-        move |control| control.authenticate(token),
-    );
+    let queue = state.throttles.login_queue(peer, token);
+    let owner = match &queue {
+        LoginQueue::Normal(tenant) => tenant.as_deref(),
+        // No tenant has this name.
+        LoginQueue::Throttled { .. } => Some(""),
+    };
+    let lookup = state.look_up(owner, PermitPurpose::TokenLookup, move |control| {
+        control.authenticate(token)
+    });
     let result = lookup.await;
     if !result
         .as_ref()
@@ -67,7 +70,15 @@ pub(super) async fn authenticate(
             .throttles
             .record_login(peer, token, result.as_ref().ok());
     }
-    result
+    result.map_err(|error| match queue {
+        LoginQueue::Throttled { seconds } if error.status() == StatusCode::UNAUTHORIZED => {
+            ApiError::Throttled(
+                "the token is not valid, and too many such requests have come from this address",
+                seconds,
+            )
+        }
+        _ => error,
+    })
 }
 
 /// Each kind of object may restrict its names further.

@@ -86,7 +86,7 @@ async fn create_replay(
                 .and_then(|request| jobs.preview(&request))
         })
         .await?;
-        preview.warnings = warnings;
+        preview.warnings.extend(warnings);
         return Ok(reply::json(StatusCode::OK, &preview));
     }
     let mut job = run(&tenant, |jobs| {
@@ -94,7 +94,7 @@ async fn create_replay(
             .and_then(|request| jobs.create(&request))
     })
     .await?;
-    job.warnings = warnings;
+    job.warnings.extend(warnings);
     let _ = tenant.audit("create", format!("replays/{}", job.id)).await;
     Ok(reply::json(StatusCode::CREATED, &job))
 }

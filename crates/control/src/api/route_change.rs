@@ -29,7 +29,7 @@ pub(super) async fn change_route<T: Send + 'static>(
 ) -> ApiResult<Outcome<T>> {
     let guard = state.lock_tenant(tenant).await?;
     let owner = tenant.to_owned();
-    let (mut document, _) = state.run(move |control| control.document(&owner)).await?;
+    let (document, _) = state.run(move |control| control.document(&owner)).await?;
     if document
         .routes
         .get(&name)
@@ -42,6 +42,7 @@ pub(super) async fn change_route<T: Send + 'static>(
     let counts = reading.await.ok().and_then(Result::ok);
     let change = state.change_locked(guard, call, tenant, move |control, call, tenant| {
         let mut outcome = operation(control, call, tenant)?;
+        let mut document = document.outline(|_| false);
         let before = document.to_config(tenant);
         document.routes.remove(&name);
         document

@@ -12,8 +12,8 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use super::extract::{DryRun, JsonBody, Paging, Preconditions, QueryParameters};
-use super::reply;
 use super::state::ApiState;
+use super::{former_tenant, reply};
 use crate::operations::call::{Call, Outcome};
 use crate::operations::routing::{RoutingSettings, TenantRouting};
 use crate::operations::tenants::{Tenant, TenantSettings};
@@ -96,13 +96,14 @@ async fn put_tenant(
     call: Call,
     JsonBody(settings): JsonBody<TenantSettings>,
 ) -> ApiResult<Response> {
+    let former = former_tenant::find(&state, &tenant).await?;
     let change = state.change(call, &tenant, move |control, call, tenant| {
-        control.put_tenant(call, tenant, &settings)
+        control.put_tenant(call, tenant, &settings, former)
     });
     Ok(reply::object(change.await?, |outcome| outcome.value))
 }
 
-/// Deletes a tenant, and starts a job that removes its events.
+/// Deletes a tenant of the API or one that has been removed from the configuration file, and starts a job that removes its events.
 #[utoipa::path(
     delete, path = "/tenants/{tenant}", tag = "tenants", params(("tenant" = String, Path), DryRun, Preconditions),
     responses((status = ACCEPTED, description = "The job has started", body = Tenant)),
@@ -112,9 +113,10 @@ async fn delete_tenant(
     Path(tenant): Path<String>,
     call: Call,
 ) -> ApiResult<Response> {
+    let former = former_tenant::find(&state, &tenant).await?;
     let outcome = state
-        .change(call, &tenant, |control, call, tenant| {
-            control.delete_tenant(call, tenant)
+        .change(call, &tenant, move |control, call, tenant| {
+            control.delete_tenant(call, tenant, former)
         })
         .await?;
     Ok(reply::json(StatusCode::ACCEPTED, &outcome.value))

@@ -42,9 +42,16 @@ struct ThrottleCounts {
     requests: HashMap<RequestClass, u32>,
     /// The ids of the sessions and links that have been found to have ended. The store is not asked about them again.
     ended_sessions: HashSet<String>,
-    /// The tokens that have been valid, with their tenants. Behind a load balancer all clients have one address, and these
-    /// must keep working.
+    /// The tokens that have been valid, with their tenants.
     known: HashMap<TokenDigest, Option<String>>,
+}
+
+/// Where the lookup of a token waits. Every token is looked up, because all clients of a load balancer have one address.
+pub(super) enum LoginQueue {
+    /// Behind the other lookups of its tenant, if that is known.
+    Normal(Option<String>),
+    /// Behind the unknown tokens from all addresses that have failed too often. An invalid token gets 429 for this long.
+    Throttled { seconds: u64 },
 }
 
 pub(super) struct Throttles {
@@ -80,23 +87,17 @@ impl Throttles {
         (counts, WINDOW_SECONDS - now % WINDOW_SECONDS)
     }
 
-    /// Fails if a token that has never been valid may not be looked up for this address now. Returns the tenant of a known token.
-    pub fn admit_login(&self, peer: IpAddr, token: TokenDigest) -> ApiResult<Option<String>> {
+    /// Decides how a token from this address is looked up.
+    pub fn login_queue(&self, peer: IpAddr, token: TokenDigest) -> LoginQueue {
         let (counts, seconds) = self.current();
         if let Some(tenant) = counts.known.get(&token) {
-            return Ok(tenant.clone());
+            return LoginQueue::Normal(tenant.clone());
         }
-        let is_blocked = match counts.failed_logins.get(&network(peer)) {
-            Some(failures) => *failures >= MAX_FAILED_LOGINS,
-            None => counts.failed_logins.len() >= MAX_REMEMBERED,
-        };
-        if is_blocked {
-            Err(ApiError::Throttled(
-                "too many requests with an invalid token have come from this address",
-                seconds,
-            ))
+        let failures = counts.failed_logins.get(&network(peer));
+        if failures >= Some(&MAX_FAILED_LOGINS) || counts.failed_logins.len() >= MAX_REMEMBERED {
+            LoginQueue::Throttled { seconds }
         } else {
-            Ok(None)
+            LoginQueue::Normal(None)
         }
     }
 
@@ -104,7 +105,9 @@ impl Throttles {
         let (mut counts, _) = self.current();
         let Some(actor) = actor else {
             counts.known.remove(&token);
-            *counts.failed_logins.entry(network(peer)).or_default() += 1;
+            if counts.failed_logins.len() < MAX_REMEMBERED {
+                *counts.failed_logins.entry(network(peer)).or_default() += 1;
+            }
             return;
         };
         if counts.known.len() < MAX_REMEMBERED {

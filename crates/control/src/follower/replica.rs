@@ -6,6 +6,7 @@ use std::sync::atomic::Ordering::SeqCst;
 use std::sync::{Arc, PoisonError};
 use std::time::Instant;
 
+use hookgate_config::units::parse_duration;
 use hookgate_process::clock::SharedClock;
 
 use super::plugins::PluginReplica;
@@ -160,8 +161,8 @@ impl Replica {
             changed.extend(self.expiries.pop_first().map(|(_, name)| name));
         }
         for name in changed {
-            self.pending.remove(&name);
-            self.apply(&name);
+            let is_outdated = self.pending.remove(&name);
+            self.apply(&name, is_outdated);
         }
         // A change to the plugins can also end a wait without loading anything, such as a rollback during a compilation.
         self.pending.extend(
@@ -303,7 +304,7 @@ impl Replica {
             let Some(name) = self.pending.pop_first() else {
                 break;
             };
-            self.apply(&name);
+            self.apply(&name, true);
         }
     }
 
@@ -313,7 +314,7 @@ impl Replica {
         match awaited {
             Awaited::Tenant(name) => {
                 if self.pending.remove(name) {
-                    self.apply(name);
+                    self.apply(name, true);
                 }
                 if self.unreadable.contains_key(name) {
                     Some(false)
@@ -328,8 +329,9 @@ impl Replica {
         }
     }
 
-    fn apply(&mut self, name: &str) {
-        self.unreadable.remove(name);
+    /// Passes a tenant to the host. It `is_outdated` after a change of the file or a plugin, and is then built completely.
+    fn apply(&mut self, name: &str, mut is_outdated: bool) {
+        is_outdated |= self.unreadable.remove(name).is_some() || self.deferred.contains_key(name);
         self.shadowed.remove(name);
         let mut row = self.rows.get(name);
         // A deleted tenant stays known, so that its remaining events do not follow the routes of the file's tenant.
@@ -350,13 +352,15 @@ impl Replica {
             users.insert(name.to_owned());
         }
         let deferred = self.deferred.remove(name);
-        let replaced = self.replaced.remove(name);
+        let decrypt = |row: TenantRow| row.decrypt(&self.settings.keys).ok();
+        let mut replaced = self
+            .replaced
+            .remove(name)
+            .map(|row| row.and_then(decrypt).unwrap_or_default());
         let is_loading = |plugin: &str| self.plugins.is_loading(plugin);
         // A new or changed source may need the version that is being loaded.
         if document.plugins().any(is_loading) {
-            let decrypt = |row: TenantRow| row.decrypt(&self.settings.keys).ok();
-            let running =
-                deferred.or_else(|| Some(replaced?.and_then(decrypt).unwrap_or_default()));
+            let running = deferred.or(replaced.take());
             if running.is_some_and(|running| document.defer_sources(running, is_loading)) {
                 self.deferred.insert(name.to_owned(), document.clone());
             }
@@ -364,8 +368,22 @@ impl Replica {
         let expiry = document.prune_secrets(self.clock.wall_ms());
         self.expiries
             .extend(expiry.map(|due| (due, name.to_owned())));
+        let partial = replaced
+            .filter(|_| !is_outdated)
+            .map(|running| document.config_since(name, running))
+            .filter(|config| {
+                config
+                    .skipped
+                    .iter()
+                    .all(|skipped| self.host.can_keep(name, skipped))
+            });
         self.host.apply(TenantChange {
-            config: document.to_config(name),
+            config: partial.unwrap_or_else(|| document.to_config(name)),
+            history_retention: document
+                .limits
+                .history_retention
+                .as_deref()
+                .and_then(parse_duration),
             state: row.map(|row| row.state),
             version: row.map_or(0, |row| row.version),
         });

@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use super::preview::{EventPreview, PreviewInput};
+use crate::api::usage::Usage;
 use crate::model::document::TenantConfig;
 
 /// The reason why an operation on destinations or parked keys failed.
@@ -45,8 +46,17 @@ pub trait DeliveryHost {
     /// Returns the latest reading of the queue's depth.
     fn queue(&self) -> QueueStatus;
 
+    /// Returns the latest measurement of a tenant's usage, without the history. `limits` has the tenant's own limits.
+    fn usage(&self, tenant: &str, limits: serde_json::Value) -> Usage;
+
     /// Pauses or resumes a destination for all workers.
     async fn set_paused(&self, name: &str, is_paused: bool) -> Result<(), DeliveryError>;
+
+    /// Pauses a destination so that a tenant token cannot resume it.
+    async fn pause_as_admin(&self, name: &str) -> Result<(), DeliveryError>;
+
+    /// Returns what the parking store has under the name of a tenant that does not exist.
+    async fn parking_remains(&self, tenant: &str) -> Result<ParkingRemains, DeliveryError>;
 
     /// Sends a sample event to a destination of `tenant`, or else of the configuration file.
     async fn test_destination(
@@ -60,6 +70,17 @@ pub trait DeliveryHost {
 
     /// Lists or changes one page of a tenant's parked keys.
     async fn parked(&self, request: ParkedRequest) -> Result<ParkedPage, DeliveryError>;
+}
+
+/// The result of [`DeliveryHost::parking_remains`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ParkingRemains {
+    /// There are no events and no pauses.
+    Nothing,
+    /// There are events or pauses, of either kind of tenant.
+    OfAnyTenant,
+    /// There is a parked event that arrived while the configuration file defined the tenant.
+    OfFileTenant,
 }
 
 /// The depth of the queue, and the marks from which it limits new events.
@@ -86,6 +107,9 @@ pub struct QueueStatus {
 pub struct DestinationStatus {
     /// Whether an operator or a 410 response has paused the destination.
     pub paused: bool,
+    /// True if an admin has paused it, so that a tenant token cannot resume it. Otherwise missing.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub paused_by_admin: bool,
     /// The start of the pause.
     pub paused_since: Option<Timestamp>,
     /// The number of events that wait in its backlog, without the parked ones.

@@ -1,6 +1,6 @@
 //! All settings of one tenant, and their conversion from and to a `[tenants.NAME]` section.
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 
 use hookgate_config::secret::SecretRef;
 use hookgate_schema::api::{ApiValue as _, Secret, SecretReference};
@@ -46,6 +46,26 @@ pub struct TenantConfig {
     pub route_names: Vec<String>,
     /// The values to which [`SecretRef::Stored`] refers.
     pub secrets: Vec<Zeroizing<String>>,
+    /// `None` if the configuration is complete.
+    pub skipped: Option<SkippedObjects>,
+}
+
+impl TenantConfig {
+    /// Returns whether the host must not build this source.
+    pub fn skips_source(&self, name: &str) -> bool {
+        self.skipped
+            .iter()
+            .any(|skipped| skipped.sources.contains(name))
+    }
+}
+
+/// The names of the objects that the host must not build, because a [`TenantConfig`] may have only an outline of them.
+#[derive(Debug, Default)]
+pub struct SkippedObjects {
+    /// The names of the sources.
+    pub sources: BTreeSet<String>,
+    /// The names of the destinations, without the tenant's.
+    pub destinations: BTreeSet<String>,
 }
 
 impl TenantDocument {
@@ -104,6 +124,14 @@ impl TenantDocument {
             .values_mut()
             .flat_map(|source| &mut source.public_url)
         {
+            // A password may contain an unescaped `/` or `?`.
+            let start = url.find("://").map_or(0, |scheme| scheme + 3);
+            if let Some(length) = url[start..].rfind('@') {
+                let authority = url[start..].split(['/', '?']).next().unwrap_or_default();
+                if authority.contains([':', '@']) {
+                    url.replace_range(start..start + length, hookgate_mask::MASK);
+                }
+            }
             url.truncate(url.find('?').unwrap_or(url.len()));
         }
     }
@@ -192,6 +220,7 @@ impl TenantDocument {
             text: toml::to_string(&to_json(&json!({ "tenants": { name: section } })))
                 .unwrap_or_default(),
             secrets,
+            skipped: None,
         }
     }
 }

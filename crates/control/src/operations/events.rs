@@ -232,21 +232,47 @@ impl Event {
     }
 }
 
-/// A period for which the history may be incomplete, because its store was unavailable.
+/// A period for which the history may be incomplete, because its store was unavailable or its events were removed early.
 #[derive(Serialize, Deserialize, ToSchema)]
 pub struct Gap {
     /// The start of the period.
     pub start: Timestamp,
     /// The end of the period.
     pub end: Timestamp,
+    /// True if the events were removed because of the tenant's share or its own retention. Otherwise missing.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_removed: bool,
 }
 
 pub(super) fn gaps(gaps: &[history::Gap]) -> Vec<Gap> {
     let convert = |gap: &history::Gap| Gap {
         start: Timestamp(gap.from),
         end: Timestamp(gap.to),
+        is_removed: false,
     };
     gaps.iter().map(convert).collect()
+}
+
+/// Returns the gaps of a search or a replay, and a warning if it reaches past the events that are kept.
+pub(super) fn omissions(
+    outages: &[history::Gap],
+    removed: Option<history::RemovedPeriod>,
+    filter: &Filter,
+) -> (Vec<Gap>, Vec<Finding>) {
+    let early = removed.filter(|period| period.is_early).map(|period| Gap {
+        start: Timestamp(filter.since.unwrap_or(0)),
+        end: Timestamp(period.before),
+        is_removed: true,
+    });
+    let warning = removed.map(|period| Finding {
+        field: String::new(),
+        message: period.describe(filter),
+        hint: None,
+    });
+    (
+        early.into_iter().chain(gaps(outages)).collect(),
+        Vec::from_iter(warning),
+    )
 }
 
 /// One page of events.
@@ -257,7 +283,7 @@ pub(crate) struct EventList {
     next: Option<String>,
     /// The gaps in the period of this page.
     gaps: Vec<Gap>,
-    /// Values in the request that may not mean what was intended. Missing if there are none.
+    /// Values in the request that may not mean what was intended, and a period that is no longer kept. Missing if there are none.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<Finding>,
 }
@@ -391,20 +417,18 @@ pub(crate) fn search(
     (after, limit): (Option<Uuid>, usize),
     now: u64,
 ) -> ApiResult<EventList> {
-    let warnings = filter.warnings(now);
-    let page = store.search(
-        &filter.restrict_to(scope, now)?,
-        Order::NewestFirst,
-        after,
-        limit,
-    )?;
+    let mut warnings = filter.warnings(now);
+    let filter = filter.restrict_to(scope, now)?;
+    let page = store.search(&filter, Order::NewestFirst, after, limit)?;
+    let (gaps, removal) = omissions(&page.gaps, page.removed, &filter);
+    warnings.extend(removal);
     let visible = scope.visible();
     Ok(EventList {
         items: (page.events.into_iter())
             .map(|event| Event::new(event, visible.as_deref()))
             .collect(),
         next: page.next.map(|next| next.to_string()),
-        gaps: gaps(&page.gaps),
+        gaps,
         warnings,
     })
 }

@@ -159,7 +159,7 @@ impl Control {
     }
 }
 
-/// Limits the fields of an object, because every process validates them at each change to the tenant.
+/// Limits the fields of an object, because every process builds it.
 fn check_size(value: &Value, path: &KeyPath) -> ApiResult<()> {
     const MAX_KEY: usize = 64;
     let (max_entries, max_text) = match path.keys().first().map(String::as_str) {

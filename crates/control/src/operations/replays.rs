@@ -9,7 +9,7 @@ use hookgate_schema::api::{NumberOrText, Timestamp};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::events::{Event, EventFilter, Gap, TimelineEntry, gaps};
+use super::events::{Event, EventFilter, Gap, TimelineEntry, omissions};
 use super::scope::TenantScope;
 use crate::problem::{ApiError, ApiResult, Finding};
 use crate::time::JobRate;
@@ -71,7 +71,7 @@ pub struct ReplayPreview {
     pub since: Option<Timestamp>,
     /// The end of the filter's period, as an absolute time.
     pub until: Option<Timestamp>,
-    /// Values in the request that may not mean what was intended. Missing if there are none.
+    /// Values in the request that may not mean what was intended, and a period that is no longer kept. Missing if there are none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<Finding>,
 }
@@ -79,7 +79,7 @@ pub struct ReplayPreview {
 /// A replay job. An event counts once for each of its destinations.
 #[derive(Serialize, Deserialize, ToSchema)]
 pub struct Replay {
-    /// The job's number.
+    /// The job's id. Later jobs have higher ids, which are not consecutive.
     pub id: u64,
     /// `waiting` for a worker, `selecting`, `running`, `completed`, `failed` or `cancelled`.
     pub state: String,
@@ -112,7 +112,7 @@ pub struct Replay {
     pub failures: Option<Vec<ReplayFailure>>,
     /// The gaps in the period of the filter. A list of jobs omits them.
     pub gaps: Option<Vec<Gap>>,
-    /// Values in the request that may not mean what was intended. Missing if there are none.
+    /// Values in the request that may not mean what was intended, and a period that is no longer kept. Missing if there are none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<Finding>,
 }
@@ -167,10 +167,14 @@ impl TenantReplays<'_> {
             && (job.request.by_tenant || !self.scope.is_restricted())
     }
 
-    fn gaps(&mut self, filter: &Filter) -> ApiResult<Vec<Gap>> {
+    fn omissions(&mut self, filter: &Filter) -> ApiResult<(Vec<Gap>, Vec<Finding>)> {
         let from = filter.since.unwrap_or(0);
         let to = filter.until.unwrap_or(u64::MAX);
-        Ok(gaps(&self.store.gaps(from, to)?))
+        Ok(omissions(
+            &self.store.gaps(from, to)?,
+            self.store.removed_period(filter)?,
+            filter,
+        ))
     }
 
     /// Validates the settings of a new job.
@@ -245,21 +249,22 @@ impl TenantReplays<'_> {
             (events, after) = (events + keys.len() as u64, page.next);
             with_body += self.store.count_payloads(&keys)? as u64;
             if after.is_none() || started.elapsed() >= COUNT_TIMEOUT {
+                let (gaps, warnings) = self.omissions(&request.filter)?;
                 return Ok(ReplayPreview {
                     events,
                     without_body: events - with_body,
                     is_complete: after.is_none(),
-                    gaps: self.gaps(&request.filter)?,
+                    gaps,
                     since: request.filter.since.map(Timestamp),
                     until: request.filter.until.map(Timestamp),
-                    warnings: Vec::new(),
+                    warnings,
                 });
             }
         }
     }
 
     pub fn create(&mut self, request: &ReplayRequest) -> ApiResult<Replay> {
-        let id = self.store.create_replay(request, self.now)?;
+        let id = self.store.create_tenant_replay(request, self.now)?;
         self.get(id)
     }
 
@@ -296,9 +301,11 @@ impl TenantReplays<'_> {
                 .attempt
                 .map(|entry| TimelineEntry::new(entry, self.scope)),
         });
+        let (gaps, warnings) = self.omissions(&job.request.filter.before(job.created_at))?;
         Ok(Replay {
             failures: Some(failures.collect()),
-            gaps: Some(self.gaps(&job.request.filter.before(job.created_at))?),
+            gaps: Some(gaps),
+            warnings,
             ..Replay::new(job, self.now)
         })
     }

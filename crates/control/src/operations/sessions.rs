@@ -148,6 +148,9 @@ impl Control {
 
     /// Returns the actor of a valid ticket.
     pub fn ticket_actor(&self, kind: TicketKind, ticket: &Ticket) -> ApiResult<Actor> {
+        if ticket.tenant.is_some() {
+            self.ensure_file_tenants_recorded()?;
+        }
         if !self.counts_as_stored(
             ticket,
             self.with_store(|store| store.has_session(&ticket.id)),
@@ -230,6 +233,7 @@ impl Control {
         tenant: &str,
         settings: &PortalLinkSettings,
     ) -> ApiResult<PortalLink> {
+        self.ensure_file_tenants_recorded()?;
         self.check_enabled(tenant)?;
         let name = match &settings.user {
             Some(user) => check_name("user", user).map(|()| format!("{user} (portal)"))?,

@@ -20,7 +20,7 @@ use crate::model::document::TenantDocument;
 use crate::model::state::TenantState;
 use crate::problem::{ApiError, ApiResult, Finding};
 use crate::store::audit::AuditRecord;
-use crate::store::tenants::TenantRow;
+use crate::store::tenants::{INHERIT, TenantRow};
 
 /// The maximum size of a tenant's settings and secrets.
 const MAX_DOCUMENT: usize = 1 << 20;
@@ -56,6 +56,47 @@ pub struct Tenant {
 pub(crate) struct TenantSettings {
     /// Without this field, a new tenant is active and an existing one keeps its state.
     pub state: Option<RequestedState>,
+    /// Whether a new tenant takes over the events, history and tokens of a tenant that the configuration file has had under
+    /// this name. Without it, the name of such a tenant gets 409 if any data may be left.
+    pub inherit: Option<bool>,
+}
+
+/// The tenant of the configuration file that had a name before.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum FormerTenant {
+    Unknown,
+    /// It has been removed, and has left nothing but credentials.
+    Unused,
+    /// It has been removed, and may have left data.
+    WithData,
+    /// Another gateway's file still has it.
+    DefinedElsewhere,
+}
+
+impl FormerTenant {
+    /// Fails if a new tenant would get the data of this one.
+    fn check_unused(self) -> ApiResult<()> {
+        match self {
+            Self::Unknown | Self::Unused => Ok(()),
+            Self::WithData => Err(ApiError::conflict(
+                "a tenant of the configuration file had this name, and its data may remain\n\
+                 hint: choose another name, take the data over with `inherit`, or purge it by deleting the tenant",
+            )),
+            Self::DefinedElsewhere => Err(ApiError::conflict(
+                "the configuration file of another gateway defines this tenant\nhint: remove it there, and wait a minute",
+            )),
+        }
+    }
+}
+
+/// Returns the author of the changes that Hookgate makes by itself.
+pub(super) fn own_actor() -> Actor {
+    Actor {
+        id: "job".into(),
+        name: "Hookgate".into(),
+        role: Role::Admin,
+        tenant: None,
+    }
 }
 
 /// `active` accepts and delivers events, `paused` only accepts them, and `disabled` does neither.
@@ -230,7 +271,11 @@ impl Control {
         let prefix = [KeyPath::new(&["tenants", name]).keys(), checked.keys()].concat();
         let mut errors = Vec::new();
         let mut warnings = Vec::new();
-        for mut problem in self.host.validate(&document.to_config(name)).problems {
+        for mut problem in self
+            .host
+            .validate(&document.config_for_check(name, checked))
+            .problems
+        {
             problem.escalate();
             let Some(field) = problem.path.keys().strip_prefix(&prefix[..]) else {
                 continue;
@@ -254,6 +299,7 @@ impl Control {
         call: &Call,
         name: &str,
         settings: &TenantSettings,
+        former: FormerTenant,
     ) -> ApiResult<Outcome<Tenant>> {
         self.update(call, name, |row| {
             let before = row.state;
@@ -263,6 +309,10 @@ impl Control {
                 return Err(ApiError::conflict(format!("{message}\nhint: choose another name, or wait until its `reserved_until`")));
             }
             call.check((!is_new).then_some(&before))?;
+            let inherits = is_new && settings.inherit == Some(true);
+            if is_new && !inherits {
+                former.check_unused()?;
+            }
             row.state = match settings.state {
                 Some(RequestedState::Paused) => TenantState::Paused,
                 Some(RequestedState::Disabled) => TenantState::Disabled,
@@ -274,7 +324,7 @@ impl Control {
                 row.encrypt(&self.host.settings().keys, &TenantDocument::default())?;
             }
             let audit = (row.state != before).then(|| AuditRecord {
-                fields: vec!["state".into()],
+                fields: std::iter::once("state").chain(inherits.then_some(INHERIT)).map(String::from).collect(),
                 ..self.audit(&call.actor, if is_new { "create" } else { "update" }, Some(name), format!("tenants/{name}"))
             });
             (row.updated_at, row.reserved_until) = (audit.as_ref().map_or(row.updated_at, |audit| audit.at.0), 0);
@@ -283,13 +333,22 @@ impl Control {
     }
 
     /// Removes a tenant's settings, secrets and tokens. A job then removes its events.
-    pub fn delete_tenant(&self, call: &Call, name: &str) -> ApiResult<Outcome<Tenant>> {
+    pub fn delete_tenant(
+        &self,
+        call: &Call,
+        name: &str,
+        former: FormerTenant,
+    ) -> ApiResult<Outcome<Tenant>> {
         self.update(call, name, |row| {
-            if !self.holds_name(row) {
+            if former == FormerTenant::DefinedElsewhere {
+                former.check_unused()?;
+            }
+            let is_from_file = former != FormerTenant::Unknown && row.state == TenantState::Deleted;
+            if !self.holds_name(row) && !is_from_file {
                 return Err(ApiError::not_found("tenant"));
             }
             call.check(Some(&row.state))?;
-            if row.state.is_deleted() {
+            if row.state.is_deleted() && !is_from_file {
                 return Ok((Tenant::from_row(row).into_outcome(), None));
             }
             // A tenant whose key is lost can still be deleted.
@@ -309,13 +368,7 @@ impl Control {
 
     /// Records that the data of a deleted tenant has been removed.
     pub fn finish_deletion(&self, name: &str) -> Result<()> {
-        let job = Actor {
-            id: "job".into(),
-            name: "Hookgate".into(),
-            role: Role::Admin,
-            tenant: None,
-        };
-        let audit = self.audit(&job, "purge", Some(name), format!("tenants/{name}"));
+        let audit = self.audit(&own_actor(), "purge", Some(name), format!("tenants/{name}"));
         self.with_store(|store| {
             let row = store.tenant(name)?;
             let finished = (row.state == TenantState::Deleting).then_some(TenantRow {

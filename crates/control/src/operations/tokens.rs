@@ -71,6 +71,7 @@ impl Control {
     /// Returns the actor of a stored token.
     pub fn authenticate(&self, digest: TokenDigest) -> ApiResult<Actor> {
         let unauthorized = |message| ApiError::new(StatusCode::UNAUTHORIZED, message);
+        self.ensure_file_tenants_recorded()?;
         let found = self.with_store(|store| store.token_with(digest))?;
         let (token, state) =
             found.ok_or_else(|| unauthorized("the token is unknown or has been revoked"))?;
@@ -113,6 +114,7 @@ impl Control {
             ));
         }
         if let Some(tenant) = &tenant {
+            self.ensure_file_tenants_recorded()?;
             match self.get_tenant(tenant) {
                 Ok(found) if !found.value.state.is_deleted() => {}
                 Err(error @ ApiError::Store(_)) => return Err(error),

@@ -18,6 +18,9 @@ use crate::model::to_json;
 
 const COLUMNS: &str = "t.name, t.version, t.state, t.updated_at, t.reserved_until, t.key_id";
 
+/// The field of an audit record that shows that a new tenant has taken over from a tenant of the file.
+pub(crate) const INHERIT: &str = "inherit";
+
 const UPSERT: &str = "
     INSERT INTO {tenants} VALUES ($1, $2, $3, $4, $5, $6, $7) ON CONFLICT (name) DO UPDATE
     SET version = $2, state = $3, updated_at = $4, reserved_until = $5, key_id = $6, document = $7";
@@ -210,7 +213,8 @@ impl ControlStore {
     }
 
     /// Stores each tenant whose stored version is still that of its row, and the audit record if there is any such tenant.
-    /// Returns their number. Creating or deleting a tenant revokes all tokens and sessions for its name.
+    /// Returns their number. Creating or deleting a tenant revokes all tokens and sessions for its name, unless the audit
+    /// record has the field [`INHERIT`].
     pub(crate) fn put_tenants(&self, rows: &[TenantRow], audit: &AuditRecord) -> Result<usize> {
         self.database.write(|| {
             let mut head = self.head()?.0;
@@ -223,12 +227,13 @@ impl ControlStore {
                 if before.version != row.version {
                     continue;
                 }
-                if before.state.is_deleted() != row.state.is_deleted() {
-                    self.database.query(
-                        "DELETE FROM {tokens} WHERE tenant = $1",
-                        &row![&*row.name].0,
-                    )?;
-                    self.delete_sessions_of(&row.name)?;
+                if before.state.is_deleted() != row.state.is_deleted()
+                    || row.state == TenantState::Deleting
+                {
+                    self.forget_file_tenant(&row.name)?;
+                    if !audit.fields.iter().any(|field| field == INHERIT) {
+                        self.revoke_credentials(&row.name)?;
+                    }
                 }
                 head.replace(before.version, audit.at.0.max(head.version + 1));
                 self.upsert(row, head.version)?;
@@ -240,6 +245,13 @@ impl ControlStore {
             }
             Ok(written)
         })
+    }
+
+    /// Removes a tenant's tokens and sessions within the caller's transaction.
+    pub(super) fn revoke_credentials(&self, tenant: &str) -> Result<()> {
+        self.database
+            .query("DELETE FROM {tokens} WHERE tenant = $1", &[tenant.into()])?;
+        self.delete_sessions_of(tenant)
     }
 
     fn upsert(&self, row: &TenantRow, version: u64) -> Result<()> {

@@ -47,6 +47,7 @@ const RULES: &str = "
     get tenants/{tenant}/activity vo
     get tenants/{tenant}/health vo
     get tenants/{tenant}/backlogs vo
+    get tenants/{tenant}/usage vo
     post tenants/{tenant}/portal-links o
     delete tenants/{tenant}/sessions o
     get destinations/{destination}/status v
@@ -87,7 +88,7 @@ fn every_route_admits_exactly_the_tokens_of_its_rule() {
     let id = column(&process.get("tokens"), "id")[0].to_owned();
     let delivery = site.create_history();
     let replay = json!({ "filter": {}, "to": "x" });
-    process.expect(&owner, "POST tenants/acme/replays", &replay, 201);
+    let job = process.expect(&owner, "POST tenants/acme/replays", &replay, 201)["id"].to_string();
     process.admin("PUT plugins/x", &json!(1), 201);
     process.admin("PUT plugins/x", &json!(2), 200);
     let mut rules: BTreeMap<_, _> = (RULES.trim().lines())
@@ -113,7 +114,7 @@ fn every_route_admits_exactly_the_tokens_of_its_rule() {
                 ("{secret}", "x"),
                 ("{id}", &id),
                 ("{plugin}", "x"),
-                ("{replay}", "1"),
+                ("{replay}", &job),
                 ("{destination}", "acme%2Fglobal"),
                 ("{delivery}", &delivery),
             ] {

@@ -172,12 +172,28 @@ impl DeliveryHost for TestHost {
         RouteCoverage::default()
     }
 
+    fn usage(&self, _: &str, _: Value) -> Usage {
+        Usage::default()
+    }
+
     fn queue(&self) -> QueueStatus {
         QueueStatus::default()
     }
 
     async fn set_paused(&self, _: &str, _: bool) -> Result<(), DeliveryError> {
         Ok(())
+    }
+
+    async fn pause_as_admin(&self, _: &str) -> Result<(), DeliveryError> {
+        Ok(())
+    }
+
+    async fn parking_remains(&self, tenant: &str) -> Result<ParkingRemains, DeliveryError> {
+        Ok(match tenant {
+            "unrecorded" => ParkingRemains::OfFileTenant,
+            "forgotten" => ParkingRemains::OfAnyTenant,
+            _ => ParkingRemains::Nothing,
+        })
     }
 
     async fn test_destination(

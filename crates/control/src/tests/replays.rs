@@ -2,9 +2,12 @@
 
 use super::*;
 
+/// Returns the ids relative to the time at which the tests begin.
 fn ids(list: &Value) -> Vec<u64> {
     let items = list["items"].as_array().unwrap().iter();
-    items.map(|job| job["id"].as_u64().unwrap()).collect()
+    items
+        .map(|job| job["id"].as_u64().unwrap() - 1_800_000_000_000)
+        .collect()
 }
 
 /// Creates a tenant with the destination `app`, and returns its token.
@@ -47,9 +50,9 @@ contract! {
             assert_eq!(process.expect(&token, create, &own, 201)["to"], "acme/app");
         }
         process.expect(&token, create, &own, 409);
-        assert_eq!(process.expect(&token, "POST tenants/acme/replays/2/cancel", &json!({}), 200)["state"], "cancelled");
+        assert_eq!(process.expect(&token, "POST tenants/acme/replays/1800000000001/cancel", &json!({}), 200)["state"], "cancelled");
         process.expect(&token, create, &own, 201);
-        assert_eq!(column(&process.get("audit"), "object")[..2], ["tenants/acme/replays/5", "tenants/acme/replays/2"]);
+        assert_eq!(column(&process.get("audit"), "object")[..2], ["tenants/acme/replays/1800000000004", "tenants/acme/replays/1800000000001"]);
     }
 
     fn a_tenant_token_sees_only_the_jobs_of_its_tenants_tokens(site) {
@@ -60,10 +63,10 @@ contract! {
             process.expect(token, &format!("POST tenants/{tenant}/replays"), &job, 201);
         }
         let list = |token, query| process.expect(token, &format!("GET tenants/acme/replays{query}"), &json!({}), 200);
-        assert_eq!(ids(&list(ADMIN, "")), [4, 2, 1]);
-        assert_eq!((ids(&list(&tokens[0], "?limit=1")), &list(&tokens[0], "?limit=1")["next"]), (vec![4], &json!("4")));
-        assert_eq!(ids(&list(&tokens[0], "?after=4")), [1]);
-        for line in ["GET tenants/acme/replays/2", "GET tenants/acme/replays/3", "POST tenants/acme/replays/2/cancel", "POST tenants/acme/replays/3/cancel"] {
+        assert_eq!(ids(&list(ADMIN, "")), [3, 1, 0]);
+        assert_eq!((ids(&list(&tokens[0], "?limit=1")), &list(&tokens[0], "?limit=1")["next"]), (vec![3], &json!("1800000000003")));
+        assert_eq!(ids(&list(&tokens[0], "?after=1800000000003")), [0]);
+        for line in ["GET tenants/acme/replays/1800000000001", "GET tenants/acme/replays/1800000000002", "POST tenants/acme/replays/1800000000001/cancel", "POST tenants/acme/replays/1800000000002/cancel"] {
             process.expect(&tokens[0], line, &json!({}), 404);
         }
 

@@ -57,7 +57,7 @@ contract! {
         site.clock.advance(12 * HOUR);
         assert_eq!(first.status_of(&lasting), 401);
         first.sign_in(ADMIN);
-        assert_eq!(site.store().execute("SELECT id FROM {sessions}").len(), 1);
+        assert_eq!(site.store().execute("SELECT id FROM {sessions} WHERE id <> ':in-file'").len(), 1);
     }
 
     fn of_several_gateways_that_open_a_link_at_once_only_one_succeeds(site) {

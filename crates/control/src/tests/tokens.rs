@@ -2,7 +2,37 @@
 
 use super::*;
 
+fn remove_from_file(site: &Site, process: &Process) {
+    let mut settings = Arc::into_inner(site.settings(&[KEY])).unwrap();
+    settings.file_tenants.clear();
+    process.reload(settings.into());
+    process.api.record_file_tenants().unwrap();
+}
+
 contract! {
+    fn tokens_survive_a_restart_but_not_the_return_of_a_removed_name(site) {
+        let settings = json!({ "name": "n", "role": "tenant", "tenant": "in-file" });
+        let old = site.start().token(&settings);
+        let process = site.start();
+        process.expect(&old, "GET whoami", &json!({}), 200);
+        remove_from_file(site, &process);
+        process.reload(site.settings(&[KEY]));
+        process.expect(&process.token(&settings), "GET whoami", &json!({}), 200);
+        process.expect(&old, "GET whoami", &json!({}), 401);
+    }
+
+    fn a_removed_tenant_of_the_file_is_inherited_only_on_request(site) {
+        let process = site.start();
+        let token = process.token(&json!({ "name": "n", "role": "tenant", "tenant": "in-file" }));
+        remove_from_file(site, &process);
+        for (name, put, delete) in [("in-file", 409, 202), ("unrecorded", 409, 202), ("forgotten", 201, 404)] {
+            process.admin(&format!("DELETE tenants/{name}?dry_run=true"), &json!({}), delete);
+            process.admin(&format!("PUT tenants/{name}"), &json!({}), put);
+        }
+        process.admin("PUT tenants/in-file", &json!({ "inherit": true }), 201);
+        process.expect(&token, "GET whoami", &json!({}), 200);
+    }
+
     fn a_token_works_at_every_gateway_until_it_is_revoked_or_expires(site) {
         let (first, second) = (site.start(), site.start_with("second", &[KEY]));
         let lasting = first.admin("POST tokens", &json!({ "name": "ci", "role": "admin" }), 201);
@@ -31,9 +61,8 @@ contract! {
         let process = site.start();
         let token = process.token(&json!({ "name": "n", "role": "tenant", "tenant": "in-file" }));
         process.expect(&token, "GET tenants/in-file/sources", &json!({}), 200);
-        let mut settings = Arc::into_inner(site.settings(&[KEY])).unwrap();
-        settings.file_tenants.clear();
-        process.reload(settings.into());
+        site.create_history();
+        remove_from_file(site, &process);
         process.expect(&token, "GET whoami", &json!({}), 403);
         process.admin("PUT tenants/in-file", &json!({}), 201);
         process.expect(&token, "GET whoami", &json!({}), 401);
@@ -71,7 +100,7 @@ fn an_invalid_token_request_names_its_field() {
 }
 
 #[test]
-fn failed_logins_are_limited_without_locking_out_tokens_in_use() {
+fn failed_logins_are_limited_without_locking_out_a_valid_token() {
     let site = Site::sqlite();
     let process = site.start();
     let used = process.tenant("acme");
@@ -83,7 +112,7 @@ fn failed_logins_are_limited_without_locking_out_tokens_in_use() {
     }
     assert_eq!(
         ["guess", &unused, &used, ADMIN].map(status),
-        [429, 429, 200, 200]
+        [429, 200, 200, 200]
     );
     site.clock.advance(Duration::from_mins(1));
     assert_eq!(["guess", &unused].map(status), [401, 200]);

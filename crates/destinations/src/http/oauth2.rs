@@ -15,14 +15,20 @@ pub use hookgate_schema::ClientAuthentication;
 use http::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, USER_AGENT};
 use http::{HeaderValue, Request, StatusCode, Uri};
 use http_body_util::{BodyExt as _, Full, Limited};
-use percent_encoding::percent_encode;
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_encode};
 use serde_json::Value;
 use tokio::time::{Instant, timeout_at};
 use zeroize::Zeroizing;
 
 use super::lazy_client::LazyClient;
-use super::redact::{RESERVED, Redactor};
 use super::transport;
+
+/// All but the unreserved characters of RFC 3986.
+const RESERVED: &AsciiSet = &NON_ALPHANUMERIC
+    .remove(b'-')
+    .remove(b'_')
+    .remove(b'.')
+    .remove(b'~');
 
 /// The timeout for a token request. It is at most half of the destination's timeout, which includes it.
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -108,7 +114,6 @@ impl OAuth2Settings {
 pub(super) struct Token {
     /// The value of the `Authorization` header.
     pub header: HeaderValue,
-    pub redactor: Redactor,
     renew_at: Instant,
     expires_at: Instant,
 }
@@ -142,11 +147,8 @@ impl Token {
             .filter(|value| !value.is_zero())
             .unwrap_or(DEFAULT_LIFETIME)
             .min(MAX_LIFETIME);
-        let mut redactor = Redactor::default();
-        redactor.add(token.as_bytes());
         Ok(Self {
             header,
-            redactor,
             renew_at: sent + lifetime * 3 / 4,
             expires_at: sent + lifetime,
         })

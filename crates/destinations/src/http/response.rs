@@ -1,10 +1,12 @@
 //! Reads a destination's HTTP response. Its status decides the result, and its body is used only in the error message and
 //! the history.
 
+use std::borrow::Cow;
 use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
 use hookgate_delivery::outcome::{FailedAttempt, Failure, FailureCause, ResponseCapture};
+use hookgate_mask::Masker;
 use http::header::{DATE, HeaderName, LOCATION, RETRY_AFTER};
 use http::{HeaderMap, Response, StatusCode};
 use http_body_util::{BodyExt as _, LengthLimitError, Limited};
@@ -23,11 +25,11 @@ const READ: usize = 64 << 10;
 /// The timeout for reading the body after the headers have arrived.
 const BODY: Duration = Duration::from_millis(500);
 
-/// Converts a response to the result of the attempt. `redact` removes credentials from the error message.
-pub(super) async fn classify_response(
+/// Converts a response to the result of the attempt. `masker` knows the credentials of the request.
+pub(super) async fn classify_response<'a>(
     response: Response<Incoming>,
     rules: &StatusRules,
-    redact: impl Fn(String) -> String,
+    masker: impl Fn() -> Cow<'a, Masker>,
     now: SystemTime,
     capture: &mut ResponseCapture,
 ) -> Result<StatusCode, FailedAttempt> {
@@ -35,13 +37,14 @@ pub(super) async fn classify_response(
     let status = head.status;
     let bytes = read(body).await;
     capture.status = Some(status);
+    let mask = |bytes: &[u8]| masker().mask_start(&String::from_utf8_lossy(bytes), MAX_BODY_BYTES);
     if capture.wants_body && !bytes.is_empty() {
-        capture.body = redact(String::from_utf8_lossy(&bytes).into_owned());
+        capture.body = mask(&bytes);
     }
     if status.is_success() {
         return Ok(status);
     }
-    let shown = |bytes: &[u8]| printable(&redact(String::from_utf8_lossy(bytes).into_owned()));
+    let shown = |bytes: &[u8]| printable(&mask(bytes));
     let reason = if status.is_redirection() {
         // Omit the query string, which may contain a token.
         let to = text(&head.headers, LOCATION).and_then(|to| to.split('?').next());

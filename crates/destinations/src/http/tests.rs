@@ -320,3 +320,21 @@ async fn only_a_429_with_a_delay_holds_a_refetched_api() {
         assert_eq!(refetch.api.breaker.throttle.is_held(), is_held, "{head}");
     }
 }
+
+#[tokio::test]
+async fn a_request_shares_the_buffer_only_if_that_is_its_body() {
+    let http = Http::new(settings(server().await.0), Vec::new()).unwrap();
+    let messages = ["e1", "e2"].map(|id| sample("a", id, 1).whole());
+    let head = TemplatedHead {
+        shared_body: messages[0].body.clone(),
+        ..TemplatedHead::default()
+    };
+    for (message, is_shared) in messages.iter().zip([true, false]) {
+        let request = http
+            .request(&Received::read(message).unwrap(), &head)
+            .unwrap();
+        let body = request.into_body().collect().await.unwrap().to_bytes();
+        assert_eq!(body, message.body);
+        assert_eq!(body.as_ptr() == message.body.as_ptr(), is_shared);
+    }
+}

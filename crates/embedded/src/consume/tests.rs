@@ -40,6 +40,7 @@ fn receive_request(wait: Duration) -> ReceiveRequest {
     ReceiveRequest {
         max: 10,
         capacity: None,
+        skipped: Vec::new(),
         visibility: Duration::from_secs(30),
         wait,
         attempt: None,

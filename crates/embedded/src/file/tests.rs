@@ -45,6 +45,7 @@ async fn receive(embedded: &Embedded, queue: QueueId) -> ReceivedMessage {
     let request = ReceiveRequest {
         max: 1,
         capacity: None,
+        skipped: Vec::new(),
         visibility: VISIBILITY,
         wait: Duration::ZERO,
         attempt: None,

@@ -47,6 +47,8 @@ pub(super) struct QueueIndex {
     pub(super) ready: ReadyGroups,
     /// The number of messages of each tenant that has any.
     pub(super) depths: HashMap<TenantId, u64>,
+    /// The total size of the messages of each tenant that has any, in bytes.
+    pub(super) tenant_bytes: HashMap<TenantId, u64>,
     /// The visibility deadlines of the hidden messages, as (deadline, sequence number).
     pub(super) deadlines: BTreeSet<(u64, u64)>,
     /// The time at which the deadlines were last checked.
@@ -98,6 +100,7 @@ impl QueueIndex {
             .segment_bytes
             .entry(entry.location.segment)
             .or_default() += u64::from(entry.location.length);
+        *self.tenant_bytes.entry(entry.tenant).or_default() += u64::from(entry.location.length);
         if sequence < self.counts_from {
             self.exempt += 1;
         } else {
@@ -112,6 +115,10 @@ impl QueueIndex {
         match self.segment_bytes.get_mut(&segment) {
             Some(bytes) if *bytes > length.into() => *bytes -= u64::from(length),
             _ => drop(self.segment_bytes.remove(&segment)),
+        }
+        match self.tenant_bytes.get_mut(&entry.tenant) {
+            Some(bytes) if *bytes > length.into() => *bytes -= u64::from(length),
+            _ => drop(self.tenant_bytes.remove(&entry.tenant)),
         }
         match self.depths.get_mut(&entry.tenant) {
             _ if sequence < self.counts_from => self.exempt -= 1,
@@ -231,8 +238,12 @@ impl QueueIndex {
 
     /// Returns up to `max` receivable messages of the group whose turn it is. These are the messages before the group's
     /// first in-flight message.
-    pub(super) fn next_group(&mut self, max: usize) -> Option<Vec<u64>> {
-        let first = self.ready.take_turn()?;
+    pub(super) fn next_group(&mut self, max: usize, skipped: &[TenantId]) -> Option<Vec<u64>> {
+        let first = if skipped.is_empty() {
+            self.ready.take_turn()?
+        } else {
+            self.ready.first_except(skipped)?
+        };
         let group = self.group(self.entries.get(first)?.group).take(max);
         Some(
             group

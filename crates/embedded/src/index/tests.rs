@@ -26,7 +26,7 @@ fn filled(groups: &[&str]) -> MessageIndex {
 }
 
 fn pick(index: &mut MessageIndex, max: usize, now: u64) -> Vec<(u64, ReceiptHandle)> {
-    let picked = index.pick(QueueId::Events, (max, None), 1_000, None, now);
+    let picked = index.pick(QueueId::Events, (max, None, &[]), 1_000, None, now);
     let handle = |(sequence, entry): (u64, MessageState)| {
         let handle = ReceiptHandle {
             queue: QueueId::Events,
@@ -106,7 +106,7 @@ fn a_message_received_too_often_is_dead_lettered_and_unblocks_its_group() {
         let now = NOON + n * 1_000;
         assert_eq!(sequences(&pick(&mut index, 1, now)), [1]);
     }
-    let picked = index.pick(QueueId::Events, (1, None), 1_000, None, NOON + 2_000);
+    let picked = index.pick(QueueId::Events, (1, None, &[]), 1_000, None, NOON + 2_000);
     let dead: Vec<u64> = picked.dead.iter().map(|(sequence, _)| *sequence).collect();
     let selected: Vec<u64> = picked
         .messages
@@ -120,7 +120,7 @@ fn a_message_received_too_often_is_dead_lettered_and_unblocks_its_group() {
 fn a_repeated_receive_attempt_returns_the_same_messages_if_nothing_changed() {
     let mut index = filled(&["a", "b"]);
     let receive = |index: &mut MessageIndex, now| {
-        let picked = index.pick(QueueId::Events, (1, None), 1_000, Some("try"), now);
+        let picked = index.pick(QueueId::Events, (1, None, &[]), 1_000, Some("try"), now);
         let selected = picked.messages.into_iter();
         selected
             .map(|(sequence, entry)| {
@@ -183,7 +183,7 @@ fn on_a_full_disk_a_message_is_delivered_again_instead_of_being_moved() {
         assert_eq!(sequences(&pick(&mut index, 1, NOON + n * 1_000)), [1]);
     }
     index.is_disk_full = false;
-    let picked = index.pick(QueueId::Events, (1, None), 1_000, None, NOON + 3_000);
+    let picked = index.pick(QueueId::Events, (1, None, &[]), 1_000, None, NOON + 3_000);
     assert_eq!((picked.dead[0].0, picked.messages[0].0), (1, 2));
 }
 
@@ -195,7 +195,13 @@ fn a_consumers_capacity_is_shared_equally_between_the_groups() {
         (100, &[1, 3, 5, 2, 4, 6]),
     ] {
         let mut index = filled(&["a", "b", "a", "b", "a", "b"]);
-        let picked = index.pick(QueueId::Events, (10, Some(capacity)), 1_000, None, NOON);
+        let picked = index.pick(
+            QueueId::Events,
+            (10, Some(capacity), &[]),
+            1_000,
+            None,
+            NOON,
+        );
         let selected: Vec<_> = picked
             .messages
             .iter()
@@ -245,7 +251,7 @@ fn checking_for_messages_uses_up_no_turn() {
         index.add(QueueId::Events, sequence, entry);
     }
     let picked = (0..8).flat_map(|_| {
-        assert!(index.is_ready(QueueId::Events, None, NOON).0);
+        assert!(index.is_ready(QueueId::Events, None, &[], NOON).0);
         pick(&mut index, 1, NOON)
     });
     assert_eq!(picked.filter(|(sequence, _)| *sequence < 50).count(), 2);

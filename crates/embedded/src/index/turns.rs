@@ -54,17 +54,22 @@ impl ReadyGroups {
         }
     }
 
-    pub fn is_empty(&self) -> bool {
-        self.groups.is_empty()
+    /// Returns the oldest group of the tenant with the fewest groups, apart from the tenants `skipped`.
+    pub fn first_except(&self, skipped: &[TenantId]) -> Option<u64> {
+        let (_, tenant) = self
+            .by_count
+            .iter()
+            .find(|(_, tenant)| !skipped.contains(tenant))?;
+        let ((_, number), bits) = self.groups.range((*tenant, 0)..).next()?;
+        Some(lowest(*number, *bits))
     }
 
     /// Returns the oldest group of the tenant whose turn it is, and ends that turn.
     pub fn take_turn(&mut self) -> Option<u64> {
-        let (_, shortest) = *self.by_count.first()?;
+        let shortest = self.first_except(&[])?;
         self.was_round_robin = !self.was_round_robin;
         if !self.was_round_robin {
-            let ((_, number), bits) = self.groups.range((shortest, 0)..).next()?;
-            return Some(lowest(*number, *bits));
+            return Some(shortest);
         }
         let mut later = self.groups.range((self.served, u64::MAX)..);
         let ((tenant, number), bits) = later.next().or(self.groups.first_key_value())?;
@@ -95,6 +100,17 @@ mod tests {
             Some(index)
         };
         std::iter::from_fn(take).take(turns).collect()
+    }
+
+    #[test]
+    fn skipped_tenants_are_not_served() {
+        let tenants = ["a", "b"].map(TenantId::named);
+        let mut ready = ReadyGroups::default();
+        for (tenant, first) in [(0, 1), (1, 2), (1, 3)] {
+            ready.insert(tenants[tenant], first);
+        }
+        let found = [0, 1, 2].map(|count| ready.first_except(&tenants[..count]));
+        assert_eq!(found, [Some(1), Some(2), None]);
     }
 
     #[test]

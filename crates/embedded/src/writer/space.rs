@@ -296,7 +296,7 @@ impl Drop for Maintenance {
 }
 
 /// Returns the segments whose messages are worth copying, with the emptiest last. Seals the current segment if it is
-/// mostly unused.
+/// mostly unused, or has to be erased.
 fn sparse_segments(
     log: &mut Log,
     queues: &SharedQueues,
@@ -308,8 +308,10 @@ fn sparse_segments(
     // Up to this share, copying a byte frees at least two.
     let is_sparse = |used: u64, size: u64| used <= size / 3;
     let end = log.end();
-    if end.offset >= log.segment_size / 8
-        && is_sparse(queues.index().bytes_in(end.segment), end.offset)
+    let erase_before = queues.erase_before.load(Relaxed);
+    if end.segment < erase_before
+        || (end.offset >= log.segment_size / 8
+            && is_sparse(queues.index().bytes_in(end.segment), end.offset))
     {
         log.seal()?;
     }
@@ -322,8 +324,19 @@ fn sparse_segments(
         .sealed
         .iter()
         .map(|(segment, size)| (*segment, index.bytes_in(*segment), *size));
+    // The originals are deleted only after the copying, so an erasure may take several cleanups.
+    let mut erasure_budget = if is_full { 0 } else { available / 4 };
+    let mut is_erased = |segment: u32, used: u64| {
+        let is_selected = segment < erase_before && erasure_budget > 0;
+        if is_selected {
+            erasure_budget = erasure_budget.saturating_sub(used);
+        }
+        is_selected
+    };
     let mut sparse: Vec<_> = segments
-        .filter(|(_, used, size)| (1..=available).contains(used) && is_worth(*used, *size))
+        .filter(|(segment, used, size)| {
+            (1..=available).contains(used) && (is_worth(*used, *size) || is_erased(*segment, *used))
+        })
         .collect();
     sparse.sort_unstable_by_key(|(_, used, _)| Reverse(*used));
     Ok(sparse.into_iter().map(|(segment, ..)| segment).collect())

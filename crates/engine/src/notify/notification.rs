@@ -23,20 +23,34 @@ pub enum NotificationKind {
     Parked,
     /// A source keeps rejecting deliveries.
     Rejecting,
+    /// A tenant has used most of a limit.
+    Approaching,
 }
 
 impl NotificationKind {
     /// The event types of all kinds, in order.
-    pub const TYPES: [&str; 4] = [
+    pub const TYPES: [&str; 5] = [
         "hookgate.destination.failing",
         "hookgate.destination.recovered",
         "hookgate.key.parked",
         "hookgate.source.rejecting",
+        "hookgate.limit.approaching",
     ];
 
     pub(crate) fn name(self) -> &'static str {
         Self::TYPES[self as usize]
     }
+}
+
+/// How much of a limit a tenant has used.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub struct ReportedUsage {
+    /// The limit's name.
+    pub limit: String,
+    /// The number of events or bytes in use.
+    pub used: u64,
+    /// The number from which new events are rejected.
+    pub max: u64,
 }
 
 /// Text that does not apply is empty. Times are in milliseconds since the Unix epoch.
@@ -55,6 +69,8 @@ pub(crate) struct Notification {
     pub source: String,
     pub key: String,
     pub event_id: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub usage: Option<ReportedUsage>,
     pub error: String,
 }
 
@@ -80,6 +96,11 @@ impl Notification {
             NotificationKind::Parked => {
                 format!("The key {key} is parked for the destination {destination}.")
             }
+            NotificationKind::Approaching => {
+                let ReportedUsage { limit, used, max } = self.usage.clone().unwrap_or_default();
+                let percent = used.saturating_mul(100) / max.max(1);
+                format!("The tenant {tenant} has used {percent}% of its limit {limit}.")
+            }
             NotificationKind::Rejecting => {
                 format!("The source {tenant}/{source} is rejecting deliveries.")
             }
@@ -96,7 +117,7 @@ impl Notification {
             self.tenant,
             self.destination,
             self.source,
-            self.key
+            self.usage.as_ref().map_or(&self.key, |usage| &usage.limit)
         ]));
         let id = format!("{incident}-{}", kind.rsplit('.').next().unwrap_or_default());
         let fields = [
@@ -111,10 +132,15 @@ impl Notification {
             ("event_id", &self.event_id),
             ("error", &self.error),
         ];
-        let body: serde_json::Value = fields
+        let mut body: serde_json::Value = fields
             .into_iter()
             .filter(|(_, value)| !value.is_empty())
             .collect();
+        if let Some(usage) = &self.usage {
+            body["limit"] = usage.limit.as_str().into();
+            body["used"] = usage.used.into();
+            body["max"] = usage.max.into();
+        }
         let mut context = json!(synthetic_context("hookgate", &id, self.at));
         if let Some(version) = tenant_version {
             context["tenant_version"] = version.into();

@@ -11,7 +11,8 @@ use hookgate_delivery::parking::backlog::store::{BacklogStore, BacklogWrite, Key
 use hookgate_interfaces::reserved::ReservedKey;
 use serde::{Deserialize, Serialize};
 
-use super::notification::{Notification, NotificationKind};
+use super::MAX_INCIDENTS;
+use super::notification::{Notification, NotificationKind, ReportedUsage};
 use crate::routing::health::MAX_GAP;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -35,7 +36,7 @@ pub(super) struct Incident<'a> {
 
 impl<'a> Incident<'a> {
     pub async fn read(store: &'a dyn BacklogStore, key: &str) -> Result<Self, ParkingError> {
-        let id = BacklogId::new(key, &ReservedKey::Incidents.encode());
+        let id = BacklogId::new(key, &ReservedKey::incidents_with(key).encode());
         let record = store.record(&id).await?;
         let state = record
             .as_ref()
@@ -92,6 +93,18 @@ impl<'a> Incident<'a> {
     }
 }
 
+/// Returns the due times and keys of the incidents, earliest first.
+pub(super) async fn due_incidents(
+    store: &dyn BacklogStore,
+) -> Result<Vec<(u64, String)>, ParkingError> {
+    let mut all = Vec::new();
+    for destination in [ReservedKey::Incidents, ReservedKey::LimitIncidents] {
+        all.extend(store.due(&destination.encode(), MAX_INCIDENTS).await?);
+    }
+    all.sort_by_key(|(due, _)| *due);
+    Ok(all)
+}
+
 /// Records that a source has begun or ceased to reject deliveries. Returns `false` if the call is to be repeated later.
 pub async fn report_source(
     store: &dyn BacklogStore,
@@ -99,10 +112,47 @@ pub async fn report_source(
     source: &str,
     is_rejecting: bool,
 ) -> Result<bool, ParkingError> {
-    let mut incident =
-        Incident::read(store, &ReservedKey::SourceIncident(tenant, source).encode()).await?;
+    let notification = Notification {
+        kind: NotificationKind::Rejecting,
+        tenant: tenant.to_owned(),
+        source: source.to_owned(),
+        ..Notification::default()
+    };
+    report(
+        store,
+        &ReservedKey::SourceIncident(tenant, source).encode(),
+        notification,
+        is_rejecting,
+    )
+    .await
+}
+
+/// Like [`report_source`], for a tenant that has begun or ceased to be near a limit.
+pub async fn report_limit(
+    store: &dyn BacklogStore,
+    tenant: &str,
+    usage: ReportedUsage,
+    is_near: bool,
+) -> Result<bool, ParkingError> {
+    let key = ReservedKey::LimitIncident(tenant, &usage.limit).encode();
+    let notification = Notification {
+        kind: NotificationKind::Approaching,
+        tenant: tenant.to_owned(),
+        usage: Some(usage),
+        ..Notification::default()
+    };
+    report(store, &key, notification, is_near).await
+}
+
+async fn report(
+    store: &dyn BacklogStore,
+    key: &str,
+    notification: Notification,
+    is_ongoing: bool,
+) -> Result<bool, ParkingError> {
+    let mut incident = Incident::read(store, key).await?;
     let now = wall_ms();
-    match (incident.state.take(), is_rejecting) {
+    match (incident.state.take(), is_ongoing) {
         (None, false) => Ok(true),
         (Some((IncidentStage::Pending, _)), false) if incident.due() > now => Ok(false),
         (Some((_, reported)), false) => {
@@ -121,13 +171,10 @@ pub async fn report_source(
         (_, true) if !BacklogSettings::read(store).await?.is_enabled => Ok(true),
         (_, true) => {
             let notification = Notification {
-                kind: NotificationKind::Rejecting,
-                owner: tenant.to_owned(),
+                owner: notification.tenant.clone(),
                 since: now,
                 at: now,
-                tenant: tenant.to_owned(),
-                source: source.to_owned(),
-                ..Notification::default()
+                ..notification
             };
             incident
                 .write(IncidentStage::Pending, &notification, 0)

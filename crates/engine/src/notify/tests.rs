@@ -1,8 +1,12 @@
 //! Tests when incidents begin and end.
 
+use hookgate_delivery::parking::FailureRecord;
+use hookgate_delivery::parking::backlog::key::NewEntry;
+use hookgate_delivery::parking::backlog::record::EntryRoute;
 use hookgate_delivery::parking::backlog::store::BacklogStore;
 
-use super::store::report_source;
+use super::notification::ReportedUsage;
+use super::store::{report_limit, report_source};
 use super::*;
 use crate::routing::Declaration;
 use crate::work::testing::processor;
@@ -102,5 +106,79 @@ async fn incidents_continue_after_the_clock_was_set_back() {
         assert!(health.failing_for(0, wall_ms()).is_none());
         let (_, recovery) = Incident::read(store, &key).await.unwrap().state.unwrap();
         assert!(recovery.at > failure.at);
+    }
+}
+
+#[tokio::test]
+async fn a_limit_is_reported_once_and_hidden_from_earlier_releases() {
+    let (work, _directory) = processor(Declaration::default());
+    let worker = work.backlog_worker().unwrap();
+    let store = &*worker.runtime.backlog.store;
+    for expected in [IncidentStage::Pending, IncidentStage::Reported] {
+        let usage = ReportedUsage {
+            limit: "max_stored".into(),
+            used: 8,
+            max: 10,
+        };
+        assert!(report_limit(store, "acme", usage, true).await.unwrap());
+        assert_eq!(stage(store, "(limit)acme/max_stored").await, expected);
+        Box::pin(Notifier::new(&worker).advance_incidents(&work.routing.load_full()))
+            .await
+            .unwrap();
+    }
+    assert_eq!(store.due("(incidents)", 1).await.unwrap(), []);
+}
+
+#[tokio::test]
+async fn only_the_notifications_about_a_deleted_tenant_are_erased() {
+    let (work, _directory) = processor(Declaration::default());
+    let worker = work.backlog_worker().unwrap();
+    let backlog = &worker.runtime.backlog;
+    let mut group = String::new();
+    for (at, tenant) in (1..).zip(["acme", "beta", "acme"]) {
+        report_source(&*backlog.store, tenant, "orders", true)
+            .await
+            .unwrap();
+        let notification = Notification {
+            owner: SYSTEM.into(),
+            tenant: tenant.into(),
+            since: at,
+            at,
+            ..Notification::default()
+        };
+        let event = notification.event(None);
+        event.group().clone_into(&mut group);
+        for (name, reason) in [
+            ("down", AddReason::Waiting(Duration::ZERO, None)),
+            ("rejecting", AddReason::Failed(FailureRecord::default())),
+        ] {
+            let route = EntryRoute {
+                tenant: SYSTEM.into(),
+                ..EntryRoute::default()
+            };
+            let mut key = backlog.open(&group, name).await.unwrap();
+            key.add(
+                &mut NewEntry::sample(event.clone(), at, route, reason),
+                None,
+            )
+            .await
+            .unwrap();
+        }
+    }
+    erasure::erase_notifications(backlog.store.clone(), "acme")
+        .await
+        .unwrap();
+    assert_eq!(
+        due_incidents(&*backlog.store).await.unwrap(),
+        [(0, "(source)beta/orders".to_owned())]
+    );
+    for name in ["down", "rejecting"] {
+        let left = backlog
+            .store
+            .entries(&BacklogId::new(&group, name), "", 9)
+            .await
+            .unwrap();
+        assert_eq!(left.len(), 1);
+        assert!(left[0].entry.event.body.contains("beta"));
     }
 }

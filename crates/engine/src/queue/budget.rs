@@ -1,5 +1,8 @@
 //! Limits the number and total size of the events held in memory.
+//!
+//! One tenant may fill the budget. A reserve beyond it is for the tenants that hold little, so that they need not wait.
 
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use hookgate_delivery::broker::BATCH_SIZE;
@@ -8,9 +11,22 @@ use tokio::sync::Notify;
 
 use crate::limits::Limits;
 use crate::telemetry::Telemetry;
+use crate::work::live_routing::source_of;
 
 /// The maximum size of an SQS message. A requested message is assumed to be this large until it arrives.
 const MAX_MESSAGE_BYTES: usize = 1 << 20;
+
+/// The limits divided by this number are the reserve.
+const RESERVE_DIVISOR: usize = 4;
+
+/// A tenant may use the reserve while it holds no more than the limits divided by this number.
+const SMALL_TENANT_DIVISOR: usize = 32;
+
+#[derive(Default)]
+struct Holdings {
+    total: BudgetUsage,
+    tenants: BTreeMap<String, BudgetUsage>,
+}
 
 #[derive(Default, Clone, Copy)]
 struct BudgetUsage {
@@ -18,10 +34,18 @@ struct BudgetUsage {
     bytes: usize,
 }
 
+impl BudgetUsage {
+    /// Returns how many more messages fit within these limits.
+    fn room(self, events: usize, bytes: usize) -> usize {
+        let by_bytes = bytes.saturating_sub(self.bytes).div_ceil(MAX_MESSAGE_BYTES);
+        events.saturating_sub(self.events).min(by_bytes)
+    }
+}
+
 /// Tracks the number and size of in-flight events against the configured limits.
 pub(super) struct InFlightBudget {
     limits: Limits,
-    usage: Mutex<BudgetUsage>,
+    usage: Mutex<Holdings>,
     freed: Notify,
     telemetry: Arc<Telemetry>,
 }
@@ -42,7 +66,7 @@ impl InFlightBudget {
         })
     }
 
-    fn usage(&self) -> MutexGuard<'_, BudgetUsage> {
+    fn usage(&self) -> MutexGuard<'_, Holdings> {
         self.usage.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -51,14 +75,11 @@ impl InFlightBudget {
     pub async fn for_pull(&self, requested: usize) -> usize {
         let min = if requested == 0 { 1 } else { BATCH_SIZE };
         loop {
-            let usage = *self.usage();
-            let by_count = self.limits.max_in_flight.saturating_sub(usage.events);
-            let by_bytes = self
-                .limits
-                .max_bytes
-                .saturating_sub(usage.bytes)
-                .div_ceil(MAX_MESSAGE_BYTES);
-            let capacity = by_count.min(by_bytes).saturating_sub(requested);
+            let room = self
+                .usage()
+                .total
+                .room(self.limits.max_in_flight, self.limits.max_bytes);
+            let capacity = room.saturating_sub(requested);
             if capacity >= min {
                 return capacity.min(BATCH_SIZE);
             }
@@ -66,10 +87,38 @@ impl InFlightBudget {
         }
     }
 
+    /// Returns how many messages the reserve has room for, if any, and the tenants that may not use it.
+    pub fn for_reserve(&self) -> Option<(usize, Vec<String>)> {
+        let Limits {
+            max_in_flight,
+            max_bytes,
+            ..
+        } = self.limits;
+        let extended = |limit: usize| limit.saturating_add(limit / RESERVE_DIVISOR);
+        let usage = self.usage();
+        let room = usage
+            .total
+            .room(extended(max_in_flight), extended(max_bytes));
+        let large = usage.tenants.iter().filter(|(_, held)| {
+            held.events > max_in_flight / SMALL_TENANT_DIVISOR
+                || held.bytes > max_bytes / SMALL_TENANT_DIVISOR
+        });
+        // Half of the room, so that one tenant's batch cannot fill it.
+        let max = room.div_ceil(2).min(BATCH_SIZE);
+        (max > 0).then(|| (max, large.map(|(name, _)| name.clone()).collect()))
+    }
+
     pub fn hold(self: &Arc<Self>, event: Event) -> InFlightEvent {
-        let mut usage = self.usage();
-        usage.events += 1;
-        usage.bytes += event.size();
+        let Holdings { total, tenants } = &mut *self.usage();
+        let name = source_of(&event).0;
+        let tenant = match tenants.get_mut(name) {
+            Some(tenant) => tenant,
+            None => tenants.entry(name.to_owned()).or_default(),
+        };
+        for usage in [total, tenant] {
+            usage.events += 1;
+            usage.bytes += event.size();
+        }
         self.telemetry.add_in_flight(1, event.size());
         InFlightEvent {
             event,
@@ -80,9 +129,15 @@ impl InFlightBudget {
 
 impl Drop for InFlightEvent {
     fn drop(&mut self) {
-        let mut usage = self.budget.usage();
-        usage.events -= 1;
-        usage.bytes -= self.event.size();
+        let Holdings { total, tenants } = &mut *self.budget.usage();
+        let name = source_of(&self.event).0;
+        for usage in std::iter::once(total).chain(tenants.get_mut(name)) {
+            usage.events -= 1;
+            usage.bytes -= self.event.size();
+        }
+        if tenants.get(name).is_some_and(|usage| usage.events == 0) {
+            tenants.remove(name);
+        }
         self.budget.telemetry.add_in_flight(-1, self.event.size());
         self.budget.freed.notify_one();
     }

@@ -26,6 +26,7 @@ use tokio::sync::Notify;
 use super::*;
 use crate::routing::route::Route;
 use crate::telemetry::Telemetry;
+use crate::work::live_routing::source_of;
 use crate::work::testing::destination;
 
 /// An in-memory FIFO queue. It returns no messages of a key that already has a message in flight.
@@ -42,6 +43,7 @@ struct QueueState {
     receipts: u32,
     hidden: Vec<Duration>,
     loses_receipts: bool,
+    can_skip_tenants: bool,
     /// Whether `hide` and `delete` calls fail.
     is_down: bool,
     /// The latency of `hide` calls.
@@ -78,6 +80,32 @@ impl FakeBroker {
         self.0.changed.notify_waiters();
     }
 
+    fn take(&self, max: usize, skipped: &[String]) -> Vec<Pulled> {
+        let mut pulled = Vec::new();
+        let mut state = self.state();
+        let busy: Vec<String> = state
+            .in_flight
+            .values()
+            .map(|e| e.group().to_owned())
+            .collect();
+        let all = std::mem::take(&mut state.waiting);
+        for event in all {
+            if pulled.len() == max.min(10)
+                || skipped.iter().any(|tenant| tenant == source_of(&event).0)
+                || busy.iter().any(|group| group == event.group())
+            {
+                state.waiting.push(event);
+                continue;
+            }
+            state.receipts += 1;
+            let receipt = state.receipts.to_string();
+            state.in_flight.insert(receipt.clone(), event.clone());
+            pulled.push(Pulled { event, receipt });
+        }
+        state.max_in_flight = state.max_in_flight.max(state.in_flight.len());
+        pulled
+    }
+
     fn is_empty(&self) -> bool {
         let state = self.state();
         state.waiting.is_empty() && state.in_flight.is_empty()
@@ -89,34 +117,24 @@ impl Broker for FakeBroker {
         loop {
             let mut changed = std::pin::pin!(self.0.changed.notified());
             changed.as_mut().enable();
-            let mut pulled = Vec::new();
-            {
-                let mut state = self.state();
-                let busy: Vec<String> = state
-                    .in_flight
-                    .values()
-                    .map(|e| e.group().to_owned())
-                    .collect();
-                let all = std::mem::take(&mut state.waiting);
-                for event in all {
-                    if pulled.len() == max.min(10)
-                        || busy.iter().any(|group| group == event.group())
-                    {
-                        state.waiting.push(event);
-                        continue;
-                    }
-                    state.receipts += 1;
-                    let receipt = state.receipts.to_string();
-                    state.in_flight.insert(receipt.clone(), event.clone());
-                    pulled.push(Pulled { event, receipt });
-                }
-                state.max_in_flight = state.max_in_flight.max(state.in_flight.len());
-            }
+            let pulled = self.take(max, &[]);
             if !pulled.is_empty() {
                 return Ok(pulled);
             }
             changed.await;
         }
+    }
+
+    fn can_skip_tenants(&self) -> bool {
+        self.state().can_skip_tenants
+    }
+
+    async fn pull_except(
+        &self,
+        max: usize,
+        tenants: &[String],
+    ) -> Result<Vec<Pulled>, BrokerError> {
+        Ok(self.take(max, tenants))
     }
 
     async fn hide(&self, receipt: &str, hidden: Duration) -> Result<(), BrokerError> {
@@ -155,6 +173,8 @@ impl Broker for FakeBroker {
 struct Effects {
     seen: Arc<Mutex<Vec<String>>>,
     in_flight: Arc<Mutex<(usize, usize)>>,
+    /// The address and length of each attempt's body.
+    buffers: Arc<Mutex<Vec<(usize, usize)>>>,
     /// For each event id, the failure to return and how many more times to return it.
     failures: Arc<Mutex<BTreeMap<String, (Failure, u32)>>>,
     slow: Duration,
@@ -192,6 +212,8 @@ impl Deliver for Effects {
             in_flight.0 += 1;
             in_flight.1 = in_flight.1.max(in_flight.0);
         }
+        let buffer = (event.body.as_ptr().addr(), event.body.len());
+        self.buffers.lock().unwrap().push(buffer);
         assert!(event.id != "panic", "a bug");
         sleep(self.slow).await;
         self.in_flight.lock().unwrap().0 -= 1;

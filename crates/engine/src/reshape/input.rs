@@ -1,9 +1,11 @@
 //! Converts events to the input of programs, and their items back to events.
 
 use std::sync::{Mutex, OnceLock, PoisonError};
+use std::time::Duration;
 
 use bytes::Bytes;
 use hookgate_body::{coding, multipart};
+use hookgate_delivery::destination::TemplatedHead;
 use hookgate_message::{MAX_MESSAGE, Received};
 use hookgate_template::program::Item;
 use hookgate_template::{FORM, Input, InputEvent, charset};
@@ -19,12 +21,17 @@ const BODY_HEADERS: [&str; 5] = [
     "repr-digest",
 ];
 
-/// Lets the filters and templates of one event share its parsed body.
+/// How long a parsed body is kept for the event's other destinations.
+const PARSED_LIFETIME: Duration = Duration::from_millis(250);
+
+/// Lets the filters and templates of one event share its parsed body, and its requests the bytes.
 #[derive(Default)]
 pub struct InputCache {
     small: Mutex<Option<Input>>,
-    /// A body in the payload store. Its cache lasts only for one attempt, during which it counts against the memory limit.
+    /// A body in the payload store. Its cache lasts only for concurrent attempts, during which it counts against the memory limit.
     pub large: OnceLock<Input>,
+    /// The buffer from which the event's body borrows. It is empty if requests copy the body.
+    pub(crate) body: Bytes,
 }
 
 impl InputCache {
@@ -35,6 +42,25 @@ impl InputCache {
             *input = decode(copy(event, &event.body), MAX_MESSAGE, keeps_charset).ok();
         }
         input.clone()
+    }
+
+    /// Returns the head of a request without templates.
+    pub(crate) fn head(&self) -> TemplatedHead {
+        TemplatedHead {
+            shared_body: self.body.clone(),
+            ..TemplatedHead::default()
+        }
+    }
+
+    /// Periodically frees the parsed form of a shared body, which can be many times its size, while an attempt waits.
+    pub(crate) async fn expire(&self) -> ! {
+        loop {
+            if self.body.is_empty() {
+                std::future::pending::<()>().await;
+            }
+            tokio::time::sleep(PARSED_LIFETIME).await;
+            self.clear();
+        }
     }
 
     /// Frees the parsed body, so that it is not held during the requests.

@@ -2,7 +2,7 @@
 
 use hookgate_delivery::destination::TemplatedHead;
 use hookgate_delivery::outcome::FailedAttempt;
-use hookgate_message::Received;
+use hookgate_message::{Received, header};
 use http::{HeaderName, HeaderValue};
 
 use super::input::{InputCache, with_item};
@@ -36,7 +36,8 @@ impl Rendered {
         );
         if self.body.is_some() {
             let context = &mut new.context;
-            (context.headers, context.method, context.path, context.query) = Default::default();
+            context.headers.retain(|(name, _)| name == header::VIA);
+            (context.method, context.path, context.query) = Default::default();
         }
         new
     }
@@ -49,7 +50,10 @@ impl RequestTemplate {
         event: &Received<'_>,
         cache: &InputCache,
     ) -> Result<Rendered, FailedAttempt> {
-        let mut rendered = Rendered::default();
+        let mut rendered = Rendered {
+            body: None,
+            head: cache.head(),
+        };
         if let Some((body, content_type)) = &self.body {
             for item in &mut rendered.body.insert(body.output(event, cache).await?).items {
                 item.content_type = Some((*content_type).into());

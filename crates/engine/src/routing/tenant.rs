@@ -6,6 +6,7 @@ pub(crate) use hookgate_interfaces::history::held_backlog;
 
 use super::ActiveDestinations;
 use super::changes::RouteHistory;
+use crate::reshape::script::Script;
 use crate::routing::route::RouteIndex;
 
 /// The worker's handling of a tenant's events.
@@ -45,6 +46,11 @@ impl<D> TenantRouting<D> {
             routes: Arc::new(routes),
             history: RouteHistory::default(),
         }
+    }
+
+    /// Returns the filters of the routes.
+    pub fn filters(&self) -> impl Iterator<Item = &Script> {
+        self.routes.filters.values()
     }
 }
 

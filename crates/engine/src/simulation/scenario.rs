@@ -83,6 +83,8 @@ pub struct Setup {
     /// Whether the management API defines the tenant.
     pub has_api: bool,
     pub max_in_flight: usize,
+    /// A small value leaves each destination only its minimum share.
+    pub max_bytes: usize,
     pub max_receives: u32,
     pub latency: u64,
     pub table: Table,
@@ -213,6 +215,11 @@ impl Scenario {
             workers: random.usize(1..=3),
             has_api: random.bool(),
             max_in_flight: random.choice([1, 20, 20]).unwrap(),
+            max_bytes: if seed.is_multiple_of(5) {
+                2000
+            } else {
+                64 << 20
+            },
             max_receives: random.choice([2, 5, 100]).unwrap(),
             latency: random.choice([2, 10, 60]).unwrap(),
             table,

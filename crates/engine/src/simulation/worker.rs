@@ -102,6 +102,7 @@ impl Worker {
         let setup = environment.setup;
         let limits = Limits {
             max_in_flight: setup.max_in_flight,
+            max_bytes: setup.max_bytes,
             visibility: VISIBILITY,
             ..Limits::default()
         };

@@ -55,7 +55,7 @@ pub(super) const RESULTS: [&str; 6] = [
 ];
 
 /// The values of the `cause` label.
-pub(super) const CAUSES: [&str; 10] = [
+pub(super) const CAUSES: [&str; 11] = [
     "request",
     "token",
     "dns",
@@ -66,6 +66,7 @@ pub(super) const CAUSES: [&str; 10] = [
     "timeout",
     "closed",
     "status",
+    "loop",
 ];
 
 /// Returns the name of an attempt's result in metrics and spans.
@@ -94,6 +95,7 @@ pub fn cause_label(cause: FailureCause) -> &'static str {
         timeout,
         closed,
         status,
+        looped,
     ] = CAUSES;
     match cause {
         FailureCause::Request => request,
@@ -106,5 +108,6 @@ pub fn cause_label(cause: FailureCause) -> &'static str {
         FailureCause::Timeout => timeout,
         FailureCause::Closed => closed,
         FailureCause::Status(_) => status,
+        FailureCause::Loop => looped,
     }
 }

@@ -9,7 +9,8 @@ use std::time::Duration;
 use age_record::AgeRecord;
 use hookgate_delivery::backoff::CONFLICTS;
 use hookgate_delivery::destination::{Deliver, Destination};
-use hookgate_delivery::outcome::Failure;
+use hookgate_delivery::history::loggable;
+use hookgate_delivery::outcome::{Failure, FailureCause};
 use hookgate_delivery::parking::backlog::record::FailureHistory;
 use hookgate_delivery::parking::{FailureRecord, Parking};
 use hookgate_delivery::retries::{NextStep, Retries, expiry_message};
@@ -204,7 +205,11 @@ impl Selection<'_> {
             (series.first_at, series.error) = (latest.first_at, latest.error.clone());
             series.retries = Retries::restore(saved, &destination.breaker, series.time_paused());
         }
-        let result = series.run(lease).await;
+        let result = tokio::select! {
+            biased;
+            result = series.run(lease) => result,
+            never = cache.expire() => never,
+        };
         match (&result, &series.record) {
             (Err(SeriesEnd::Undelivered(Undelivered::Cancelled) | SeriesEnd::Replaced), _) => {
                 Box::pin(series.save_age()).await;
@@ -270,8 +275,12 @@ impl<D: Deliver, P: Parking> AttemptSeries<'_, D, P> {
                 single::TurnResult::Failed(failed, result) => (failed, result),
             };
             (delay, error) = (Duration::ZERO, failed.failure.to_string());
+            let logged = match failed.cause {
+                None | Some(FailureCause::Status(_)) => loggable(&error, event),
+                Some(_) => &error,
+            };
             if matches!(failed.failure, Failure::Gone(_)) {
-                self.report_pause(&error);
+                self.report_pause(logged);
                 continue;
             }
             // If the backlog has stored this conflict as a failure, its quick retries were used up before the event moved.
@@ -279,7 +288,7 @@ impl<D: Deliver, P: Parking> AttemptSeries<'_, D, P> {
                 matches!(failed.failure, Failure::Conflict(_)) && error != self.error;
             if is_new_conflict && conflicts < CONFLICTS.attempts {
                 conflicts += 1;
-                tracing::debug!(target: LOG_TARGET, id = event.id, destination = name, %error, "a conflict");
+                tracing::debug!(target: LOG_TARGET, id = event.id, destination = name, error = %logged, "a conflict");
                 delay = CONFLICTS.wait(conflicts, None);
                 continue;
             }
@@ -291,7 +300,7 @@ impl<D: Deliver, P: Parking> AttemptSeries<'_, D, P> {
                 .retries
                 .record(&failed, destination, &self.work.routing.load().backoff);
             tracing::warn!(
-                target: LOG_TARGET, id = event.id, destination = name, attempts = self.retries.counted, %error, result,
+                target: LOG_TARGET, id = event.id, destination = name, attempts = self.retries.counted, error = %logged, result,
                 "an attempt failed"
             );
             let is_stuck = matches!(failed.failure, Failure::OutOfOrder(_))

@@ -34,20 +34,23 @@ mod sweep;
 mod turn;
 
 use std::collections::HashMap;
-use std::sync::atomic::AtomicUsize;
-use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use arc_swap::ArcSwap;
 use hookgate_delivery::parking::backlog::Backlog;
 use hookgate_delivery::parking::backlog::record::BacklogId;
 use hookgate_delivery::parking::{KEYS_PAGE, Parking};
-use scheduler::DestinationDrain;
+use scheduler::{Drains, KEYS_PER_SLOT};
 use tokio::sync::{Notify, mpsc, oneshot};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
+use super::fair_budget::{Excess, FairBudget};
+use super::shared_message::{SharedMessage, WeakMap};
 use crate::limits::Limits;
+
+/// The total size of the entries that are being written. Other tenants' writes wait for about this much.
+const WRITE_BYTES: usize = 4 << 20;
 
 /// A worker's backlog, with the state of the tasks that fill and drain it.
 pub struct BacklogRuntime {
@@ -75,11 +78,16 @@ pub struct BacklogRuntime {
     /// Held while the snapshot is replaced, so that an older reading cannot replace a newer one.
     refreshing: tokio::sync::Mutex<()>,
     /// The destinations whose backlogs are being drained. Any other destination has no task and no state.
-    drains: Mutex<HashMap<String, Arc<DestinationDrain>>>,
+    drains: Mutex<Drains>,
     /// Whether each tenant's events must wait, until that has been written to the store.
     unsaved_holds: Mutex<HashMap<String, bool>>,
-    /// The total size of the events whose attempts have outlasted their messages.
-    detached_bytes: AtomicUsize,
+    /// The attempts straight from the queue, including those that have outlasted their messages.
+    attempting: Arc<FairBudget>,
+    /// The entries that have been read for delivery.
+    draining: Arc<FairBudget>,
+    /// The entries that are being written, each of which has its own copy of the body.
+    writing: Arc<FairBudget>,
+    messages: WeakMap<SharedMessage>,
     load: patience::WorkerLoad,
     /// For the keys whose checks an earlier release keeps erasing: the digest of the routes, and the first position that
     /// has not been reviewed.
@@ -104,7 +112,14 @@ impl BacklogRuntime {
             drains: Mutex::default(),
             reviewed: tokio::sync::Mutex::default(),
             unsaved_holds: Mutex::default(),
-            detached_bytes: AtomicUsize::new(0),
+            attempting: FairBudget::new(
+                limits.max_bytes,
+                limits.max_in_flight.saturating_mul(KEYS_PER_SLOT),
+                Excess::Bounded,
+            ),
+            draining: FairBudget::new(limits.max_bytes, usize::MAX, Excess::OnePerDestination),
+            writing: FairBudget::new(WRITE_BYTES, usize::MAX, Excess::OnePerDestination),
+            messages: WeakMap::default(),
             load: patience::WorkerLoad::new(limits.max_in_flight),
         }))
     }
@@ -127,12 +142,7 @@ pub(crate) struct AbortTasks<'a>(pub &'a BacklogRuntime);
 impl Drop for AbortTasks<'_> {
     fn drop(&mut self) {
         self.0.abort.swap(Arc::default()).cancel();
-        self.0
-            .drains
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .clear();
-        self.0.detached_bytes.store(0, Relaxed);
+        *self.0.drains.lock().unwrap_or_else(PoisonError::into_inner) = Drains::default();
     }
 }
 

@@ -1,15 +1,19 @@
-//! Fetches the body of a large event for each attempt. At all other times the worker holds only the pointer.
+//! Fetches the body of a large event once for all concurrent attempts. At other times the worker holds only the pointer.
 
 use std::borrow::Cow;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
+use hookgate_delivery::destination::Deliver;
 use hookgate_delivery::event::Event;
 use hookgate_delivery::parking::backlog::store::BacklogStore;
 use hookgate_delivery::parking::kept::{KeepError, KeptBodies};
 use hookgate_interfaces::payloads::{BodyStore, KEPT_ATTRIBUTE, PayloadError};
-use hookgate_message::Message;
-use tokio::sync::{Semaphore, SemaphorePermit};
+use hookgate_message::{Message, ReadError, Received, attribute};
+use tokio::sync::{Mutex, Semaphore, SemaphorePermit};
 
+use super::fair_budget::{Demand, Excess, FairBudget, Grant};
+use super::shared_message::{SharedMessage, WeakMap};
+use crate::reshape::input::InputCache;
 use crate::routing::ActiveDestination;
 use crate::telemetry::Telemetry;
 
@@ -18,21 +22,39 @@ pub struct LargeBodies {
     store: Option<Arc<dyn BodyStore>>,
     /// The copies that belong to stored events.
     pub(super) kept_bodies: Option<Arc<KeptBodies>>,
-    /// One permit for each byte. It is separate from the limit on received messages, so that small events do not wait.
-    memory: Semaphore,
+    /// It is separate from the limit on received messages, so that small events do not wait.
+    memory: Arc<FairBudget>,
     max_bytes: u32,
+    fetched: WeakMap<BodyCell>,
 }
 
-/// A message with its real body, which counts against the worker's memory limit until it is dropped.
+/// The first of an event's concurrent attempts fills this cell. Those that wait for memory do not keep the body alive.
+type BodyCell = Mutex<Weak<FetchedBody>>;
+
+/// A message with its real body.
+struct FetchedBody {
+    shared: SharedMessage,
+    telemetry: Arc<Telemetry>,
+}
+
+/// A body that counts against the worker's memory limit until it is dropped.
 pub(super) struct FetchedMessage<'a> {
-    pub message: Message,
-    telemetry: &'a Telemetry,
-    _memory: [Option<SemaphorePermit<'a>>; 2],
+    body: Arc<FetchedBody>,
+    _memory: (Grant, Option<SemaphorePermit<'a>>),
+    /// The grant names this address.
+    _cell: Arc<BodyCell>,
 }
 
-impl Drop for FetchedMessage<'_> {
+impl FetchedMessage<'_> {
+    pub fn read(&self) -> Result<Box<(Received<'_>, &InputCache)>, ReadError> {
+        let shared = &self.body.shared;
+        Ok(Box::new((shared.read()?, &shared.cache)))
+    }
+}
+
+impl Drop for FetchedBody {
     fn drop(&mut self) {
-        self.telemetry.add_bytes(-1, self.message.body.len());
+        self.telemetry.add_bytes(-1, self.shared.message.body.len());
     }
 }
 
@@ -41,14 +63,15 @@ impl Default for LargeBodies {
         Self {
             store: None,
             kept_bodies: None,
-            memory: Semaphore::new(0),
+            memory: FairBudget::new(0, 0, Excess::Bounded),
+            fetched: WeakMap::default(),
             max_bytes: 0,
         }
     }
 }
 
 impl LargeBodies {
-    /// Limits the fetched bodies in memory to `max_bytes` in total.
+    /// Shares `max_bytes` of memory for fetched bodies between the tenants.
     pub fn new(
         store: Arc<dyn BodyStore>,
         parking: Arc<dyn BacklogStore>,
@@ -58,13 +81,14 @@ impl LargeBodies {
         Self {
             kept_bodies: Some(KeptBodies::new(Arc::clone(&store), parking)),
             store: Some(store),
-            memory: Semaphore::new(max_bytes as usize),
+            memory: FairBudget::new(max_bytes as usize, usize::MAX, Excess::Bounded),
+            fetched: WeakMap::default(),
             max_bytes,
         }
     }
 
     /// Waits until a large body fits into half of the memory beside the destination's others, so that one slow destination
-    /// cannot take all of it.
+    /// cannot take all of it. Returns `None` for any other message.
     pub(super) async fn memory_share<'a, D>(
         &self,
         active: &'a ActiveDestination<D>,
@@ -81,27 +105,48 @@ impl LargeBodies {
     }
 
     /// Waits for memory and fetches the body of a pointer message. Returns `None` for any other message.
-    pub(super) async fn fetch<'a>(
-        &'a self,
-        message: &Message,
+    pub(super) async fn fetch<'a, D: Deliver>(
+        &self,
+        (tenant, message): (&str, &Message),
+        (destination, active): (&str, &ActiveDestination<D>),
         share: Option<SemaphorePermit<'a>>,
-        telemetry: &'a Telemetry,
+        telemetry: &Arc<Telemetry>,
     ) -> Result<Option<FetchedMessage<'a>>, PayloadError> {
         let Some(object) = message.object() else {
             return Ok(None);
         };
         let store = self.store.as_ref().ok_or(PayloadError::NotConfigured)?;
-        let bytes = u32::try_from(object.size)
-            .unwrap_or(u32::MAX)
-            .min(self.max_bytes);
-        let memory = self.memory.acquire_many(bytes).await.ok();
-        let resolved = store.resolve(message).await?;
+        // The context has the delivery's id and the body's digest.
+        let name = [attribute::SOURCE, attribute::ID, attribute::HOOKGATE]
+            .map(|name| message.attribute(name).unwrap_or_default());
+        let cell = self
+            .fetched
+            .get_or_insert(&name.join(" "), BodyCell::default);
+        let limit = self.max_bytes as usize;
+        let size = object.size.min(limit);
+        let demand = Demand {
+            own: active.unshared_bytes(size).min(limit),
+            shared: Some((Arc::as_ptr(&cell).addr(), size)),
+        };
+        let grant = self.memory.acquire(tenant, destination, demand).await;
+        let mut fetched = cell.lock().await;
+        let body = if let Some(body) = fetched.upgrade() {
+            body
+        } else {
+            let shared = SharedMessage::new(store.resolve(message).await?);
+            telemetry.add_bytes(1, shared.message.body.len());
+            Arc::new(FetchedBody {
+                shared,
+                telemetry: Arc::clone(telemetry),
+            })
+        };
+        *fetched = Arc::downgrade(&body);
+        drop(fetched);
         store.mark_fetched(message).await;
-        telemetry.add_bytes(1, resolved.body.len());
         Ok(Some(FetchedMessage {
-            message: resolved,
-            telemetry,
-            _memory: [memory, share],
+            body,
+            _memory: (grant, share),
+            _cell: cell,
         }))
     }
 

@@ -23,7 +23,7 @@ use crate::routing::{ActiveDestination, Routing};
 pub type TenantRefresh = Box<dyn Fn(String) -> BoxFuture<'static, bool> + Send + Sync>;
 
 /// Returns the names of an event's tenant and source.
-pub(super) fn source_of(event: &Event) -> (&str, &str) {
+pub(crate) fn source_of(event: &Event) -> (&str, &str) {
     event
         .source()
         .trim_start_matches('/')
@@ -106,7 +106,21 @@ impl<D: Deliver> LiveRouting<D> {
         {
             return None;
         }
+        if version.is_none() && self.precedes_deletion(tenant, event) {
+            return Some(TenantMode::Discard);
+        }
         self.known_mode(tenant, version)
+    }
+
+    /// Returns whether an event arrived before its tenant was deleted, unless the file now has that name. A tenant that has been
+    /// removed from the file can be deleted too, and its events have no version. The version of a deletion is its time.
+    fn precedes_deletion(&self, tenant: &str, event: &Event) -> bool {
+        self.discards_damaged(tenant)
+            && self
+                .load()
+                .tenant(tenant)
+                .zip(event.received_at())
+                .is_some_and(|(deleted, at)| at <= deleted.version)
     }
 
     /// Like [`Self::tenant_mode`], without a refresh. An event has a `version` if the API defined its tenant when it arrived.

@@ -1,8 +1,10 @@
 //! Describes, counts and logs the results of events.
 
 use hookgate_delivery::event::Event;
+use hookgate_delivery::history::loggable;
 use hookgate_delivery::parking::FailureRecord;
 use hookgate_delivery::{clock, program};
+use hookgate_message::Received;
 
 use super::{LOG_TARGET, WorkOutcome};
 use crate::telemetry::Telemetry;
@@ -35,6 +37,13 @@ pub(super) fn unattempted_at(destination: &str, error: String) -> FailureRecord 
     }
 }
 
+fn logged_error<'a>(event: &Event, failed: &'a FailureRecord) -> &'a str {
+    match Received::read_unresolved(&event.message) {
+        Ok(received) if !failed.has_no_route() => loggable(&failed.error, &received),
+        _ => &failed.error,
+    }
+}
+
 /// Records and logs that an event's key has been parked. Alarms match the log message.
 pub(crate) fn report_parked(telemetry: &Telemetry, event: &Event, failed: &FailureRecord) {
     telemetry.notifications.key_parked(event, failed);
@@ -49,7 +58,7 @@ pub(crate) fn report_parked(telemetry: &Telemetry, event: &Event, failed: &Failu
         kind = event.kind(),
         destination = failed.destination,
         attempts = failed.attempts,
-        error = failed.error,
+        error = logged_error(event, failed),
         "an event failed for good: its key is parked (`{} parked show`)",
         program::name()
     );
@@ -63,7 +72,7 @@ pub(super) fn report_failed_again(telemetry: &Telemetry, event: &Event, failed: 
         target: LOG_TARGET,
         id = event.id(),
         key = event.group(),
-        error = failed.error,
+        error = logged_error(event, failed),
         "a parked event failed again"
     );
 }

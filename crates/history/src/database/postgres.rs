@@ -69,6 +69,7 @@ impl Postgres {
             "values" => format!("SELECT * FROM unnest({})", parameter_list(columns)),
             "key" => "= ANY($1)".into(),
             "text" => "TEXT COLLATE \"C\"".into(),
+            "first_record" => "decode(min(encode(record, 'hex') COLLATE \"C\"), 'hex')".into(),
             "clustered" => String::new(),
             "id" => id.clone(),
             table if CATALOG_TABLES.contains(&table) => format!("\"{}\".{table}", self.schema),
@@ -167,6 +168,23 @@ impl Database for Postgres {
         rows.iter()
             .map(|row| Ok((row.int(0)?, row.unsigned(1)?)))
             .collect()
+    }
+
+    fn compact(&mut self, id: i64) -> Result<()> {
+        let scope = Scope::Partition(id);
+        for table in PARTITION_TABLES {
+            // `VACUUM FULL` would keep the deleted rows while any older transaction is open in the database.
+            let sql = format!(
+                "SET LOCAL lock_timeout = '500ms'; LOCK TABLE {{{table}}}; CREATE UNLOGGED TABLE {{kept_{table}}} AS TABLE {{{table}}};
+                 TRUNCATE {{{table}}}; INSERT INTO {{{table}}} TABLE {{kept_{table}}}; DROP TABLE {{kept_{table}}}"
+            );
+            in_scope(
+                scope,
+                self.connection.begin(&self.translate(scope, &sql, 0)),
+            )?;
+            self.commit()?;
+        }
+        Ok(())
     }
 
     fn remove_partition(&mut self, id: i64) -> Result<()> {

@@ -30,11 +30,18 @@ const EACH_CONNECTION: &str = "
     PRAGMA synchronous = FULL; PRAGMA secure_delete = ON; PRAGMA temp_store = MEMORY; PRAGMA cache_size = -16384;
     PRAGMA wal_autocheckpoint = 2000; PRAGMA journal_size_limit = 16777216;";
 
+/// The catalog has many small commits, for which a log of 1 MiB is enough.
+const CATALOG_CONNECTION: &str =
+    "PRAGMA wal_autocheckpoint = 125; PRAGMA journal_size_limit = 1048576;";
+
 /// The number of files that stay open between transactions.
 const MAX_OPEN: usize = 4;
 
 /// Records are not written if less than this many bytes, and less than a twentieth of the disk, are free.
 const RESERVE: u64 = 1 << 30;
+
+/// A filling disk does not reduce the history below this size, or below a tenth of the disk.
+const MIN_CAPACITY: u64 = 16 << 20;
 
 pub(crate) struct Sqlite {
     directory: PathBuf,
@@ -54,11 +61,17 @@ fn create_private_file(path: &Path) -> Result<()> {
     sqlite::create_private_file(path).map_err(HistoryError::at(path))
 }
 
+fn size_with_log(connection: &Connection) -> Result<u64> {
+    let sql = "SELECT page_count * page_size FROM pragma_page_count, pragma_page_size";
+    Ok(connection.query_row(sql, [], |row| row.get(0).map(i64::unsigned_abs))?)
+}
+
 pub(crate) fn translate(sql: &str, columns: usize) -> String {
     let expanded = expand(sql, |name| match name {
         "values" => format!("VALUES ({})", parameter_list(columns)),
         "key" => "= $1".into(),
         "text" => "TEXT".into(),
+        "first_record" => "min(record)".into(),
         "clustered" => "WITHOUT ROWID".into(),
         "id" => String::new(),
         table => table.into(),
@@ -125,6 +138,9 @@ impl Sqlite {
         }
         let connection = sqlite::open(&path, self.lock_timeout)?;
         connection.execute_batch(EACH_CONNECTION)?;
+        if scope == Scope::Catalog {
+            connection.execute_batch(CATALOG_CONNECTION)?;
+        }
         Ok(entry.insert(connection))
     }
 
@@ -172,6 +188,67 @@ impl Sqlite {
         Ok(())
     }
 
+    /// Returns the free and the total bytes of the disk.
+    fn disk_space(&self) -> Result<(u64, u64)> {
+        let disk = rustix::fs::statvfs(self.directory.join("."))
+            .map_err(|error| HistoryError::at(&self.directory)(error.into()))?;
+        Ok((
+            disk.f_bavail.saturating_mul(disk.f_frsize),
+            disk.f_blocks.saturating_mul(disk.f_frsize),
+        ))
+    }
+
+    /// Writes a file without its free pages to `path`, which must not have any content.
+    fn copy_file(&mut self, scope: Scope, path: &Path) -> Result<()> {
+        let path = Path::new(".").join(path);
+        let connection = self.connection(scope)?;
+        create_private_file(&path)?;
+        connection.execute(
+            "VACUUM INTO CAST(?1 AS TEXT)",
+            [path.as_os_str().as_encoded_bytes()],
+        )?;
+        Ok(())
+    }
+
+    /// Returns a number that changes when another connection writes to a file.
+    fn data_version(&mut self, scope: Scope) -> Result<i64> {
+        Ok(self
+            .connection(scope)?
+            .query_row("PRAGMA data_version", [], |row| row.get(0))?)
+    }
+
+    /// Replaces a partition with a compact copy, unless it changes meanwhile. Returns whether it was replaced.
+    fn replace_with_copy(&mut self, id: i64, blocks_writers: bool) -> Result<bool> {
+        let original = Scope::Partition(id);
+        // The version belongs to the connection, which must therefore not be closed to make room for another.
+        self.connections.clear();
+        self.begin(Access::Exclusive)?;
+        let new_id = self.unused_partition_id()?;
+        let path = self.directory.join(file_name(Scope::Partition(new_id)));
+        create_private_file(&path)?;
+        let version = self.data_version(original)?;
+        if !blocks_writers {
+            self.commit()?;
+        }
+        let copied = self
+            .copy_file(original, &path)
+            .and_then(|()| self.create_file(Scope::Partition(new_id)));
+        if let Err(error) = copied {
+            return self.remove_partition(new_id).and(Err(error));
+        }
+        self.begin(Access::Exclusive)?;
+        // Once a higher id is listed, any process may remove the copy as a leftover.
+        let sql = "UPDATE {partitions} SET id = $2 WHERE id = $1 AND $2 > (SELECT max(id) FROM {partitions}) RETURNING id";
+        let is_replaced = self.data_version(original)? == version
+            && path.exists()
+            && !self
+                .query(Scope::Catalog, sql, &[id.into(), new_id.into()])?
+                .is_empty();
+        self.commit()?;
+        self.remove_partition(if is_replaced { id } else { new_id })?;
+        Ok(is_replaced)
+    }
+
     fn partition_files(&self) -> std::io::Result<Vec<(i64, u64)>> {
         let mut files = Vec::new();
         for entry in fs::read_dir(&self.directory)? {
@@ -193,6 +270,11 @@ impl Database for Sqlite {
         // Records would otherwise be written to unlinked files after an operator has removed the directory.
         if !self.directory.join(CATALOG).exists() {
             self.connections.clear();
+        }
+        // A removed file keeps its space while it is open.
+        if access == Access::Read {
+            self.connections
+                .retain(|scope, _| self.directory.join(file_name(*scope)).exists());
         }
         self.is_writing = access != Access::Read;
         self.joined(Scope::Catalog).map(drop)
@@ -263,13 +345,14 @@ impl Database for Sqlite {
             *scope == Scope::Catalog || sizes.iter().any(|(id, _)| *scope == Scope::Partition(*id))
         });
         for (id, size) in &mut sizes {
-            // The latest pages of an open file are still in its log.
+            // The latest pages of a file that any connection has open are still in its log.
+            let name = file_name(Scope::Partition(*id));
             if let Some(connection) = self.connections.get(&Scope::Partition(*id)) {
-                *size = connection.query_row(
-                    "SELECT page_count * page_size FROM pragma_page_count, pragma_page_size",
-                    [],
-                    |row| row.get(0).map(i64::unsigned_abs),
-                )?;
+                *size = size_with_log(connection)?;
+            } else if self.directory.join(format!("{name}-wal")).exists()
+                && let Ok(connection) = sqlite::open(&self.directory.join(name), self.lock_timeout)
+            {
+                *size = size_with_log(&connection).unwrap_or(*size);
             }
         }
         Ok(sizes)
@@ -302,11 +385,29 @@ impl Database for Sqlite {
         Ok(!is_busy)
     }
 
+    fn compact(&mut self, id: i64) -> Result<()> {
+        // A plain `VACUUM` would need the partition's size in memory or in a temporary directory, and again in the log.
+        if !self.replace_with_copy(id, false)? {
+            self.replace_with_copy(id, true)?;
+        }
+        Ok(())
+    }
+
+    fn capacity(&mut self) -> Result<u64> {
+        let (free, total) = self.disk_space()?;
+        // Some file systems report no size.
+        if total == 0 {
+            return Ok(u64::MAX);
+        }
+        let used: u64 = self.partition_sizes()?.iter().map(|(_, size)| size).sum();
+        let available = free
+            .saturating_add(used)
+            .saturating_sub((total / 3).min(2 * RESERVE));
+        Ok(available.max(total / 10).max(MIN_CAPACITY))
+    }
+
     fn check_space(&mut self) -> Result<()> {
-        let disk = rustix::fs::statvfs(self.directory.join("."))
-            .map_err(|error| HistoryError::at(&self.directory)(error.into()))?;
-        let free = disk.f_bavail.saturating_mul(disk.f_frsize);
-        let total = disk.f_blocks.saturating_mul(disk.f_frsize);
+        let (free, total) = self.disk_space()?;
         if free < RESERVE.min(total / 20) {
             Err(HistoryError::DiskFull {
                 path: self.directory.clone(),
@@ -324,45 +425,36 @@ pub(crate) fn copy_store(directory: &Path, target: &Path) -> Result<u64> {
     const TIMEOUT: Duration = Duration::from_secs(10);
     let mut original = Sqlite::open(directory, false, TIMEOUT)?;
     let mut copy = Sqlite::open(target, false, TIMEOUT)?;
-    let mut copy_file = |scope, copy: &mut Sqlite| {
-        let connection = original.connection(scope)?;
-        let path = Path::new(".").join(target).join(file_name(scope));
-        create_private_directory(target).map_err(HistoryError::at(target))?;
-        create_private_file(&path)?;
-        connection.execute(
-            "VACUUM INTO CAST(?1 AS TEXT)",
-            [path.as_os_str().as_encoded_bytes()],
-        )?;
-        copy.connection(scope)?.execute_batch(NEW_FILE)?;
-        Ok(())
+    let listed = "SELECT id, start, created_at FROM {partitions}";
+    // Trimming moves records between files. An open file stays readable after its removal, so all are opened first.
+    let (rows, files) = loop {
+        let rows = original.query(Scope::Catalog, listed, &[])?;
+        let open = |row: &Row| {
+            let scope = Scope::Partition(row.int(0)?);
+            let mut file = Sqlite::open(directory, false, TIMEOUT)?;
+            file.data_version(scope)?;
+            Ok((scope, file))
+        };
+        let files: Result<Vec<_>> = rows.iter().map(open).collect();
+        if original.query(Scope::Catalog, listed, &[])? == rows {
+            break (rows, files?);
+        }
     };
-    copy_file(Scope::Catalog, &mut copy)?;
-    let is_listed = |id: i64| {
-        let sql = "SELECT 1 FROM {partitions} WHERE id = $1";
-        let rows =
-            Sqlite::open(directory, false, TIMEOUT)?.query(Scope::Catalog, sql, &[id.into()]);
-        rows.map(|rows| !rows.is_empty())
-    };
+    create_private_directory(target).map_err(HistoryError::at(target))?;
     let mut events = 0;
-    for row in copy.query(
-        Scope::Catalog,
-        "SELECT id FROM {partitions} ORDER BY start",
-        &[],
-    )? {
-        let scope = Scope::Partition(row.int(0)?);
-        match copy_file(scope, &mut copy) {
-            // Retention has removed it meanwhile.
-            Err(HistoryError::PartitionMissing(id)) if !is_listed(id)? => drop(copy.query(
-                Scope::Catalog,
-                "DELETE FROM {partitions} WHERE id = $1",
-                &row.0,
-            )?),
-            copied => {
-                copied?;
-                events += copy.query(scope, "SELECT count(*) FROM {events}", &[])?[0]
-                    .unsigned::<u64>(0)?;
-            }
+    for (scope, mut file) in std::iter::once((Scope::Catalog, original)).chain(files) {
+        file.copy_file(scope, &target.join(file_name(scope)))?;
+        copy.connection(scope)?.execute_batch(NEW_FILE)?;
+        if scope != Scope::Catalog {
+            events +=
+                copy.query(scope, "SELECT count(*) FROM {events}", &[])?[0].unsigned::<u64>(0)?;
         }
     }
-    Ok(events)
+    copy.begin(Access::Exclusive)?;
+    copy.query(Scope::Catalog, "DELETE FROM {partitions}", &[])?;
+    copy.write(
+        Scope::Catalog,
+        &[("INSERT INTO {partitions} {values}", rows)],
+    )?;
+    copy.commit().map(|()| events)
 }

@@ -1,13 +1,16 @@
 //! The records that wait for the writer, the gap that has yet to be stored, and a change of the store.
 
-use std::collections::VecDeque;
+use std::collections::{HashMap, VecDeque};
 
 use crate::record::Record;
 use crate::settings::{Location, Retention};
 use crate::store::gaps::Gap;
 
-/// The maximum size of the waiting records in bytes.
+/// The size of the waiting records in bytes up to which any tenant can add more.
 const MAX_BYTES: usize = 32 << 20;
+
+/// Further room, of which each tenant gets only a part, so that one tenant's flood does not displace the others' records.
+const RESERVE: usize = 8 << 20;
 
 /// The size in bytes at which a batch is full. It limits the time that one transaction takes.
 const BATCH_BYTES: usize = 4 << 20;
@@ -25,6 +28,8 @@ pub(super) struct Change(pub Option<Target>);
 pub(super) struct Buffer {
     records: VecDeque<Record>,
     bytes: usize,
+    /// The bytes that each tenant has added since the buffer became full.
+    reserve_use: HashMap<String, usize>,
     /// The number of records that have ever been added.
     pushed: u64,
     is_urgent: bool,
@@ -51,12 +56,22 @@ impl Buffer {
     /// Adds a record, and returns whether to wake the writer. Returns the record if there is no room.
     pub fn push(&mut self, record: Record) -> Result<bool, Box<Record>> {
         let size = record.size();
-        if self.bytes + size > MAX_BYTES {
+        if self.bytes + size > MAX_BYTES && !self.take_reserve(record.tenant(), size) {
             return Err(record.into());
         }
         self.records.push_back(record);
         (self.bytes, self.pushed) = (self.bytes + size, self.pushed + 1);
         Ok(self.records.len() == 1 || (self.bytes >= BATCH_BYTES && self.request_flush().1))
+    }
+
+    /// Returns whether a tenant may add `size` bytes to the full buffer. It must leave twice as much as it takes.
+    fn take_reserve(&mut self, tenant: &str, size: usize) -> bool {
+        let used = self.reserve_use.get(tenant).copied().unwrap_or(0) + size;
+        let has_room = self.bytes + size + 2 * used <= MAX_BYTES + RESERVE;
+        if has_room {
+            self.reserve_use.insert(tenant.to_owned(), used);
+        }
+        has_room
     }
 
     /// Marks the records as urgent. Returns the number of all records so far, and whether to wake the writer.
@@ -86,6 +101,9 @@ impl Buffer {
             records.push(record);
         }
         (self.bytes, self.is_urgent) = (self.bytes - bytes, !self.records.is_empty());
+        if self.bytes < MAX_BYTES {
+            self.reserve_use.clear();
+        }
         Batch {
             records,
             bytes,
@@ -135,5 +153,30 @@ impl Buffer {
 
     pub fn gap_is_stored(&mut self, gap: (i64, Gap)) {
         self.stored_gap = Some(gap);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::DeliveryRecord;
+
+    #[test]
+    fn a_flood_leaves_room_for_the_records_of_other_tenants() {
+        let record = |source: &str| {
+            Record::Delivery(DeliveryRecord {
+                source: source.into(),
+                rejection: vec![0; 100_000],
+                ..DeliveryRecord::default()
+            })
+        };
+        let mut buffer = Buffer::default();
+        for _ in 0..30 {
+            while buffer.push(record("busy/a")).is_ok() {}
+            assert!(buffer.push(record("busy/b")).is_err());
+            assert!(buffer.push(record("quiet/a")).is_ok());
+            assert!(buffer.bytes <= MAX_BYTES + RESERVE);
+            buffer.take();
+        }
     }
 }

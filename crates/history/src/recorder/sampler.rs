@@ -24,6 +24,12 @@ const PARTS: u64 = 10;
 /// The number of periods of the retention, each of which has an equal part of those bytes.
 const PERIODS: u32 = 30;
 
+/// Returns whether a tenant that has used `own` of a budget may use more. Beyond the budget, as much again is reserved for the
+/// tenants that have used little.
+fn has_room(total: u64, own: Option<&u64>, budget: u64) -> bool {
+    total < budget || (total < 2 * budget && own.is_none_or(|own| *own < budget / 15))
+}
+
 /// Admits the first records of each class in each minute, until the bytes of the current period are used up.
 pub(super) struct Sampler {
     max_per_minute: u32,
@@ -40,6 +46,9 @@ struct SamplerState {
     period_end: Duration,
     max_bytes: u64,
     bytes: u64,
+    /// The parts of `total` and of `bytes`, by tenant.
+    tenant_totals: HashMap<String, u64>,
+    tenant_bytes: HashMap<String, u64>,
 }
 
 impl Sampler {
@@ -63,16 +72,21 @@ impl Sampler {
     }
 
     /// `now` is a monotonic time.
-    pub fn admits(&self, class: impl Hash, now: Duration) -> bool {
+    pub fn admits(&self, tenant: &str, class: impl Hash, now: Duration) -> bool {
         let mut state = self.state();
         if now >= state.minute_end {
             (state.minute_end, state.total, state.counts) = (now + MINUTE, 0, HashMap::new());
+            state.tenant_totals.clear();
         }
         if now >= state.period_end {
             (state.period_end, state.bytes) = (now + state.period, 0);
+            state.tenant_bytes.clear();
         }
-        if state.total >= self.max_per_minute
-            || state.bytes >= state.max_bytes
+        if !has_room(
+            state.total.into(),
+            state.tenant_totals.get(tenant),
+            self.max_per_minute.into(),
+        ) || !has_room(state.bytes, state.tenant_bytes.get(tenant), state.max_bytes)
             || state.counts.len() >= MAX_CLASSES
         {
             return false;
@@ -81,13 +95,18 @@ impl Sampler {
         let count = state.counts.entry(class).or_default();
         let is_admitted = *count < PER_CLASS;
         *count += u32::from(is_admitted);
-        state.total += u32::from(is_admitted);
+        if is_admitted {
+            state.total += 1;
+            *state.tenant_totals.entry(tenant.to_owned()).or_default() += 1;
+        }
         is_admitted
     }
 
     /// Counts the size of a record that was admitted.
-    pub fn count_bytes(&self, size: u64) {
-        self.state().bytes += size;
+    pub fn count_bytes(&self, tenant: &str, size: u64) {
+        let mut state = self.state();
+        state.bytes += size;
+        *state.tenant_bytes.entry(tenant.to_owned()).or_default() += size;
     }
 }
 
@@ -104,8 +123,8 @@ mod tests {
         });
         let admitted = |class: &str, now| {
             (0..1000)
-                .filter(|_| sampler.admits(class, now))
-                .inspect(|_| sampler.count_bytes(100))
+                .filter(|_| sampler.admits("busy", class, now))
+                .inspect(|_| sampler.count_bytes("busy", 100))
                 .count()
         };
         assert_eq!(
@@ -116,5 +135,12 @@ mod tests {
             [1, 2, 3, 60].map(|minutes| admitted("a", MINUTE * minutes)),
             [20, 10, 0, 20]
         );
+        for minutes in [60, 61] {
+            assert_eq!(
+                ["b", "c", "d"].map(|class| admitted(class, MINUTE * minutes))[2],
+                0
+            );
+            assert!(sampler.admits("quiet", "e", MINUTE * minutes));
+        }
     }
 }

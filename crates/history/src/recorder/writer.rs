@@ -5,12 +5,15 @@ use std::sync::{Arc, PoisonError};
 use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use super::buffer::{Batch, Change, Target};
+use super::trimmer::Trimmer;
 use super::{FLUSH_TIMEOUT, Shared};
 use crate::activity::Tally;
 use crate::error::{HistoryError, Result};
 use crate::record::Record;
 use crate::settings::{Location, Retention};
 use crate::store::HistoryStore;
+
+pub(super) const LOG_TARGET: &str = "hookgate_history::recorder::writer";
 
 /// How long records wait for more, unless somebody waits for them.
 const LINGER: Duration = Duration::from_millis(100);
@@ -40,6 +43,9 @@ pub(super) struct Writer {
     unwritten: Tally,
     /// The size of the records that have been written since the last check of the partitions.
     written_bytes: u64,
+    /// The size at which a new partition is started, as of that check.
+    partition_size: u64,
+    trimmer: Trimmer,
 }
 
 impl Writer {
@@ -52,6 +58,8 @@ impl Writer {
             next_activity: Instant::now(),
             unwritten: Tally::default(),
             written_bytes: 0,
+            partition_size: 0,
+            trimmer: Trimmer::new(),
         }
     }
 
@@ -207,14 +215,18 @@ impl Writer {
             (closed, None) => closed.insert(HistoryStore::open(location)?),
         };
         shared.has_opened.store(true, Relaxed);
-        if let Some(retention) = retention
-            .filter(|retention| is_due || self.written_bytes >= retention.partition_size() / 4)
+        if let Some(retention) =
+            retention.filter(|_| is_due || self.written_bytes >= self.partition_size / 4)
         {
             let interval = Duration::from_millis(retention.partition_span())
                 .clamp(MAINTENANCE.1, MAINTENANCE.0);
             (self.next_maintenance, self.written_bytes) = (now + interval, 0);
-            maintain(shared, store, retention)?;
+            let retention = store.fit_to_disk(retention)?;
+            self.partition_size = retention.partition_size();
+            let size = maintain(shared, store, retention, &self.trimmer)?;
+            self.trimmer.poll(&self.shared, location, retention, size);
         }
+        self.trimmer.admit(batch.bytes as u64, self.partition_size);
         // The gap is reported even if the batch cannot be written.
         store_gap(shared, store)?;
         store.write(&batch.records)?;
@@ -255,16 +267,32 @@ fn shortened(before: Retention, after: Retention, now: u64) -> Option<String> {
     })
 }
 
-fn maintain(shared: &Shared, store: &mut HistoryStore, retention: Retention) -> Result<()> {
-    let result = store.maintain(retention, shared.clock.wall_ms())?;
+/// Starts and removes partitions, and returns the size of the history.
+fn maintain(
+    shared: &Shared,
+    store: &mut HistoryStore,
+    retention: Retention,
+    trimmer: &Trimmer,
+) -> Result<u64> {
+    // Removing whole partitions affects every tenant, so it is the last resort.
+    let size_limit = if trimmer.keeps_failing() {
+        retention.max_size + 2 * retention.partition_size()
+    } else {
+        u64::MAX
+    };
+    let result = store.maintain_within(retention, size_limit, shared.clock.wall_ms())?;
     shared.metrics.size.set(result.size.cast_signed());
-    shared.metrics.removed_early.inc_by(result.removed_early);
-    if result.removed_early > 0 {
+    report_early_removal(shared, result.removed_early);
+    Ok(result.size)
+}
+
+pub(super) fn report_early_removal(shared: &Shared, count: u64) {
+    shared.metrics.removed_early.inc_by(count);
+    if count > 0 {
         tracing::warn!(
             "the history has reached `max_size`, so its oldest events were removed before the end of `retention`"
         );
     }
-    Ok(())
 }
 
 fn store_gap(shared: &Shared, store: &mut HistoryStore) -> Result<()> {

@@ -83,7 +83,7 @@ pub struct EndpointHealth {
     pub health: Health,
 }
 
-fn has_tables(database: &mut dyn Database) -> Result<bool> {
+pub(super) fn has_tables(database: &mut dyn Database) -> Result<bool> {
     database.has_table("health")
 }
 
@@ -165,13 +165,18 @@ impl HistoryStore {
         self.write_activity(&tally)
     }
 
+    pub(super) fn create_activity_tables(&mut self) -> Result<()> {
+        if self.transact(Access::Read, |database, _| has_tables(database))? {
+            return Ok(());
+        }
+        self.transact(Access::Exclusive, |database, _| {
+            database.create(Scope::Catalog, include_str!("activity.sql"))
+        })
+    }
+
     /// Adds to the counts, so it must not be repeated after an error. Rows are written in the order of their keys.
     pub(crate) fn write_activity(&mut self, tally: &Tally) -> Result<()> {
-        if !self.transact(Access::Read, |database, _| has_tables(database))? {
-            self.transact(Access::Exclusive, |database, _| {
-                database.create(Scope::Catalog, include_str!("activity.sql"))
-            })?;
-        }
+        self.create_activity_tables()?;
         let minutes = tally
             .0
             .values()
@@ -179,7 +184,8 @@ impl HistoryStore {
         let earliest = minutes.map(|(minute, _)| *minute).min().unwrap_or(0);
         self.transact(Access::Write, |database, _| {
             let erasures = Erasures::read(database, key::first_at(earliest), uuid::Uuid::max())?;
-            let is_erased = |tenant: &str, at| erasures.covers(tenant, key::first_at(at));
+            let is_erased =
+                |tenant: &str, at| erasures.covers_on_request(tenant, key::first_at(at));
             let is_kept = |tenant: &str, health: &Health| {
                 !is_erased(tenant, health.succeeded_at.max(health.failed_at))
             };
@@ -197,7 +203,7 @@ impl HistoryStore {
         })
     }
 
-    fn read_activity(&mut self, sql: &str, parameters: &Row) -> Result<Vec<Row>> {
+    pub(super) fn read_activity(&mut self, sql: &str, parameters: &Row) -> Result<Vec<Row>> {
         self.transact(Access::Read, |database, _| {
             if has_tables(database)? {
                 database.query(Scope::Catalog, sql, &parameters.0)

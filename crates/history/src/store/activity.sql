@@ -2,6 +2,7 @@
 -- needs them, and releases without them ignore them. The empty tenant stands for all tenants, or for none.
 
 -- Each tenant has a fixed number of slots, which later periods reuse, so nothing needs to be removed.
+-- `usage.rs` describes the rows whose tenant starts with a colon.
 CREATE TABLE IF NOT EXISTS {counts} (
     tenant {text} NOT NULL,
     slot BIGINT NOT NULL,

@@ -3,13 +3,14 @@
 //! The erased range is stored first. A worker that still has one of the events then cannot record it again.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::ops::RangeInclusive;
 use std::time::{Duration, Instant};
 
 use uuid::Uuid;
 
 use super::search::Filter;
 use super::timeline::Lookup;
-use super::{COMMAND_TIMEOUT, HistoryStore};
+use super::{COMMAND_TIMEOUT, HistoryStore, notifications, usage};
 use crate::database::{Access, Database, Row, Scope, Value, row};
 use crate::error::{HistoryError, Result};
 use crate::key;
@@ -20,7 +21,7 @@ const CHUNK: usize = 500;
 /// The interval between attempts to remove deleted rows from the disk.
 const PURGE_INTERVAL: Duration = Duration::from_millis(200);
 
-const ADD_ERASURE: &str = "INSERT INTO {erasures} {values} ON CONFLICT DO NOTHING";
+pub(super) const ADD_ERASURE: &str = "INSERT INTO {erasures} {values} ON CONFLICT DO NOTHING";
 const DELETE_STEPS: [&str; 2] = [
     "DELETE FROM {steps} WHERE event {key}",
     "DELETE FROM {states} WHERE event {key}",
@@ -32,28 +33,48 @@ const DELETE_EVENT: [&str; 2] = [
 const DELETE_DELIVERY: &str = "DELETE FROM {deliveries} WHERE delivery {key}";
 
 /// The ranges of keys that have been erased, by tenant.
-pub(super) struct Erasures(HashMap<String, Vec<(Uuid, Uuid)>>);
+pub(super) struct Erasures(HashMap<String, Vec<ErasedRange>>);
+
+struct ErasedRange {
+    keys: RangeInclusive<Uuid>,
+    /// False if trimming has removed the records.
+    is_requested: bool,
+}
 
 impl Erasures {
     /// Reads the ranges that overlap the keys from `lowest` to `highest`.
     pub fn read(database: &mut dyn Database, lowest: Uuid, highest: Uuid) -> Result<Self> {
-        let sql = "SELECT tenant, first_key, last_key FROM {erasures} WHERE last_key >= $1 AND first_key <= $2";
+        let sql = "SELECT tenant, first_key, last_key, erased_at FROM {erasures} WHERE last_key >= $1 AND first_key <= $2";
         let mut ranges = HashMap::<_, Vec<_>>::new();
         for row in database.query(Scope::Catalog, sql, &row![lowest, highest].0)? {
             ranges
                 .entry(row.text(0)?.to_owned())
                 .or_default()
-                .push((row.key(1)?, row.key(2)?));
+                .push(ErasedRange {
+                    keys: row.key(1)?..=row.key(2)?,
+                    is_requested: row.int(3)? != 0,
+                });
         }
         Ok(Self(ranges))
     }
 
+    pub fn add(&mut self, tenant: &str, key: Uuid) {
+        let range = ErasedRange {
+            keys: key..=key,
+            is_requested: true,
+        };
+        self.0.entry(tenant.to_owned()).or_default().push(range);
+    }
+
     pub fn covers(&self, tenant: &str, key: Uuid) -> bool {
-        self.0
-            .get(tenant)
-            .into_iter()
-            .flatten()
-            .any(|(first, last)| (*first..=*last).contains(&key))
+        let mut ranges = self.0.get(tenant).into_iter().flatten();
+        ranges.any(|range| range.keys.contains(&key))
+    }
+
+    /// Like [`Self::covers`], without the ranges that trimming has removed.
+    pub fn covers_on_request(&self, tenant: &str, key: Uuid) -> bool {
+        let mut ranges = self.0.get(tenant).into_iter().flatten();
+        ranges.any(|range| range.is_requested && range.keys.contains(&key))
     }
 }
 
@@ -74,7 +95,7 @@ fn delete(
 }
 
 impl HistoryStore {
-    /// Erases the events that [`Self::timelines`] finds, with their deliveries and attempts. Returns their number.
+    /// Erases the events that [`Self::timelines`] finds, with their deliveries, attempts and notifications. Returns their number.
     pub fn erase_event(&mut self, id: &str, within: &Filter, now: u64) -> Result<u64> {
         let mut erased = 0;
         let mut changed = BTreeSet::new();
@@ -104,12 +125,13 @@ impl HistoryStore {
                 erased += found.len() as u64;
                 for event in &found {
                     let tenant = event.source.split('/').next().unwrap_or_default();
-                    ranges.extend(
-                        event
-                            .messages
-                            .iter()
-                            .map(|message| row![message.delivery, message.delivery, tenant, now]),
-                    );
+                    for message in &event.messages {
+                        let key = message.delivery;
+                        let marker = notifications::event_marker(&message.source, &message.id);
+                        self.delete_keys(&[], vec![row![key, key, &*marker, now]])?;
+                        self.erase_notifications(tenant, Some(message), now)?;
+                        ranges.push(row![key, key, tenant, now]);
+                    }
                     keys.extend(event.keys());
                 }
             }
@@ -118,7 +140,7 @@ impl HistoryStore {
     }
 
     /// Stores erased ranges, and deletes the events and deliveries with these keys. Returns the partitions that had them.
-    fn delete_keys(&mut self, keys: &[Uuid], ranges: Vec<Row>) -> Result<Vec<i64>> {
+    pub(super) fn delete_keys(&mut self, keys: &[Uuid], ranges: Vec<Row>) -> Result<Vec<i64>> {
         let statements = [DELETE_STEPS.as_slice(), &DELETE_EVENT, &[DELETE_DELIVERY]].concat();
         let erasures = [(ADD_ERASURE, ranges)];
         self.transact(Access::Exclusive, |database, partitions| {
@@ -150,12 +172,14 @@ impl HistoryStore {
     ) -> Result<u64> {
         self.disown_replays(tenant, now)?;
         let last = key::first_at(now + 1);
-        let partitions = self.transact(Access::Exclusive, |database, partitions| {
+        self.transact(Access::Exclusive, |database, _| {
             database.write(
                 Scope::Catalog,
                 &[(ADD_ERASURE, vec![row![last, Uuid::nil(), tenant, now]])],
             )?;
             if database.has_table("health")? {
+                let sql = "DELETE FROM {counts} WHERE tenant = $1";
+                database.query(Scope::Catalog, sql, &row![&*usage::row_name(tenant)].0)?;
                 for sql in [
                     "DELETE FROM {counts} WHERE tenant = $1",
                     "DELETE FROM {health} WHERE tenant = $1",
@@ -163,35 +187,55 @@ impl HistoryStore {
                     database.query(Scope::Catalog, sql, &[tenant.into()])?;
                 }
             }
-            Ok(partitions.clone())
+            Ok(())
         })?;
-        let parameters = row![tenant, last].0;
-        let mut erased = 0;
-        let events = format!(
-            "SELECT event FROM {{events}} WHERE tenant = $1 AND event <= $2 ORDER BY event LIMIT {CHUNK}"
-        );
-        let deliveries = "SELECT delivery FROM {deliveries} WHERE tenant = $1 AND delivery <= $2";
+        self.erase_notifications(tenant, None, now)?;
         // After a gap, an event can have steps but no row that names its tenant.
         let orphans = "SELECT event FROM {states} s WHERE NOT EXISTS (SELECT 1 FROM {events} e WHERE e.event = s.event)";
-        for id in partitions.all().iter().map(|partition| partition.id) {
-            while let count @ 1.. = self.delete_found(
-                id,
-                &events,
-                &parameters,
-                &[DELETE_STEPS.as_slice(), &DELETE_EVENT].concat(),
-            )? {
+        let mut erased = 0;
+        let mut visited = BTreeSet::new();
+        // Trimming may replace a partition meanwhile.
+        while let Some(id) = self.transact(Access::Read, |_, partitions| {
+            let mut ids = partitions
+                .between(Uuid::nil(), last)
+                .iter()
+                .map(|partition| partition.id);
+            Ok(ids.find(|id| !visited.contains(id)))
+        })? {
+            self.delete_until(id, tenant, last, |count| {
                 erased += count;
                 progress(erased);
-            }
-            self.delete_found(id, deliveries, &parameters, &[DELETE_DELIVERY])?;
+            })?;
             self.delete_found(id, orphans, &[], &DELETE_STEPS)?;
             self.finish_erasure(id)?;
+            visited.insert(id);
         }
         Ok(erased)
     }
 
+    /// Deletes a tenant's records up to the key `last` from a partition. Calls `deleted` with each number of deleted events.
+    pub(super) fn delete_until(
+        &mut self,
+        id: i64,
+        tenant: &str,
+        last: Uuid,
+        mut deleted: impl FnMut(u64),
+    ) -> Result<()> {
+        let parameters = row![tenant, last].0;
+        let events = format!(
+            "SELECT event FROM {{events}} WHERE tenant = $1 AND event <= $2 ORDER BY event LIMIT {CHUNK}"
+        );
+        let statements = [DELETE_STEPS, DELETE_EVENT].concat();
+        while let count @ 1.. = self.delete_found(id, &events, &parameters, &statements)? {
+            deleted(count);
+        }
+        let deliveries = "SELECT delivery FROM {deliveries} WHERE tenant = $1 AND delivery <= $2";
+        self.delete_found(id, deliveries, &parameters, &[DELETE_DELIVERY])
+            .map(drop)
+    }
+
     /// Runs a transaction on a partition, unless retention has removed that.
-    fn in_partition<T: Default>(
+    pub(super) fn in_partition<T: Default>(
         &mut self,
         id: i64,
         access: Access,
@@ -232,7 +276,7 @@ impl HistoryStore {
     }
 
     /// Deletes the terms that have no event, and removes the deleted rows from the disk.
-    fn finish_erasure(&mut self, id: i64) -> Result<()> {
+    pub(super) fn finish_erasure(&mut self, id: i64) -> Result<()> {
         let orphans =
             "FROM {terms} AS t WHERE NOT EXISTS (SELECT 1 FROM {events} e WHERE e.event = t.event)";
         let terms = self.in_partition(id, Access::Read, |database, scope| {

@@ -1,6 +1,6 @@
 //! Starts new partitions, and removes those that are beyond the limits on age and size.
 //!
-//! A new partition starts right after the last record of the current one, so a record never changes its partition. All
+//! A new partition starts right after the last record of the current one, so starting one moves no record. All
 //! processes do this work, under the catalog's lock.
 
 use std::collections::HashMap;
@@ -15,7 +15,7 @@ use crate::key;
 use crate::settings::Retention;
 
 /// The number of partitions into which the retention period is divided.
-const PARTS_BY_AGE: u64 = 30;
+pub(super) const PARTS_BY_AGE: u64 = 30;
 
 /// The number of partitions into which the maximum size is divided.
 const PARTS_BY_SIZE: u64 = 16;
@@ -26,8 +26,8 @@ const MAX_SKEW: u64 = 10 * 60 * 1000;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Partition {
     pub id: i64,
-    start: u64,
-    created_at: u64,
+    pub start: u64,
+    pub created_at: u64,
 }
 
 impl Partition {
@@ -80,6 +80,11 @@ impl Partitions {
         let first = self.count_until(key::time(low)).saturating_sub(1);
         let end = self.count_until(key::time(high));
         self.0.get(first..end).unwrap_or_default()
+    }
+
+    /// Returns the partition at whose start this one ends.
+    pub fn after(&self, partition: Partition) -> Option<Partition> {
+        self.0.get(self.count_until(partition.start)).copied()
     }
 
     fn last_id(&self) -> i64 {
@@ -137,10 +142,13 @@ fn plan(
     current: &Partitions,
     sizes: &HashMap<i64, u64>,
     retention: Retention,
+    size_limit: u64,
     now: u64,
 ) -> Result<(Partitions, Maintenance)> {
     let size = |partition: &Partition| sizes.get(&partition.id).copied().unwrap_or(0);
-    let new_id = now.cast_signed().max(current.last_id() + 1);
+    let new_id = now
+        .cast_signed()
+        .max(sizes.keys().copied().fold(current.last_id(), i64::max) + 1);
     // Partitions beyond this one were started while a clock was far ahead.
     let mut planned = current.0.clone();
     let in_use = current.count_until(now + MAX_SKEW);
@@ -166,7 +174,7 @@ fn plan(
     };
     while let [oldest, next, ..] = planned[..] {
         let is_expired = next.start <= retention.cutoff(now);
-        if !is_expired && result.size <= retention.max_size {
+        if !is_expired && result.size <= size_limit {
             break;
         }
         result.removed_early += u64::from(!is_expired);
@@ -189,31 +197,38 @@ fn plan(
     Ok((Partitions(planned), result))
 }
 
+/// Removes a partition from the catalog.
+pub(super) fn unlist(database: &mut dyn Database, partition: Partition) -> Result<()> {
+    let sql = "DELETE FROM {partitions} WHERE id = $1";
+    database
+        .query(Scope::Catalog, sql, &[partition.id.into()])
+        .map(drop)
+}
+
+/// Creates a partition's tables, and adds it to the catalog.
+pub(super) fn create(database: &mut dyn Database, new: Partition) -> Result<()> {
+    database.create(new.scope(), include_str!("partition.sql"))?;
+    let rows = vec![row![new.id, new.start, new.created_at]];
+    database.write(
+        Scope::Catalog,
+        &[("INSERT INTO {partitions} {values}", rows)],
+    )
+}
+
 fn apply(database: &mut dyn Database, current: &Partitions, planned: &Partitions) -> Result<()> {
     for removed in current
         .0
         .iter()
         .filter(|partition| !planned.0.contains(partition))
     {
-        database.query(
-            Scope::Catalog,
-            "DELETE FROM {partitions} WHERE id = $1",
-            &[removed.id.into()],
-        )?;
+        unlist(database, *removed)?;
     }
     for new in planned
         .0
         .iter()
         .filter(|partition| !current.0.contains(partition))
     {
-        database.create(new.scope(), include_str!("partition.sql"))?;
-        database.write(
-            Scope::Catalog,
-            &[(
-                "INSERT INTO {partitions} {values}",
-                vec![row![new.id, new.start, new.created_at]],
-            )],
-        )?;
+        create(database, *new)?;
     }
     database.query(
         Scope::Catalog,
@@ -237,17 +252,38 @@ impl HistoryStore {
     /// Starts a partition if one is due, and removes the oldest ones as far as `retention` requires. Nothing can be
     /// written before the first call.
     pub fn maintain(&mut self, retention: Retention, now: u64) -> Result<Maintenance> {
+        self.maintain_within(retention, retention.max_size, now)
+    }
+
+    /// Lowers the maximum size to what the disk has room for.
+    pub(crate) fn fit_to_disk(&mut self, retention: Retention) -> Result<Retention> {
+        Ok(Retention {
+            max_size: retention.max_size.min(self.database.capacity()?),
+            ..retention
+        })
+    }
+
+    /// Like [`Self::maintain`], but leaves any excess up to `size_limit` to [`Self::trim`].
+    pub(crate) fn maintain_within(
+        &mut self,
+        retention: Retention,
+        size_limit: u64,
+        now: u64,
+    ) -> Result<Maintenance> {
         let mut sizes = HashMap::new();
         let (mut planned, mut result, is_due) =
             self.transact(Access::Read, |database, current| {
                 sizes = database.partition_sizes()?.into_iter().collect();
-                let (planned, result) = plan(database, current, &sizes, retention, now)?;
+                let (planned, result) =
+                    plan(database, current, &sizes, retention, size_limit, now)?;
                 let is_due = planned != *current;
                 Ok((planned, result, is_due))
             })?;
         if is_due {
             (planned, result) = self.transact(Access::Exclusive, |database, current| {
-                let (planned, result) = plan(database, current, &sizes, retention, now)?;
+                sizes = database.partition_sizes()?.into_iter().collect();
+                let (planned, result) =
+                    plan(database, current, &sizes, retention, size_limit, now)?;
                 apply(database, current, &planned).map(|()| (planned, result))
             })?;
         }

@@ -1,4 +1,4 @@
-//! Creates, lists and cancels replay jobs.
+//! Creates, lists, cancels and removes replay jobs.
 
 pub(crate) mod items;
 pub(crate) mod job;
@@ -17,6 +17,12 @@ const COLUMNS: &str =
 
 /// The schema version that added the jobs.
 const SINCE_VERSION: i64 = 2;
+
+/// The start of a job's request, which includes the name of its tenant.
+const REQUEST_START: &str = "substr(request, 1, 96)";
+
+/// The number of a tenant's newest jobs beyond which those that it has created itself are removed once they have ended.
+const MAX_PER_TENANT: usize = 1000;
 
 /// The event at which a job has stopped a key.
 #[derive(Debug, Clone, Serialize)]
@@ -63,6 +69,22 @@ fn query(database: &mut dyn Database, sql: &str, parameters: &[Value]) -> Result
         .collect()
 }
 
+fn remove(database: &mut dyn Database, id: u64) -> Result<()> {
+    let (low, high) = items::job_range(id);
+    database.query(
+        Scope::Catalog,
+        "DELETE FROM {replay_stops} WHERE stop > $1 AND stop < $2",
+        &row![low, high].0,
+    )?;
+    database
+        .query(
+            Scope::Catalog,
+            "DELETE FROM {replays} WHERE id = $1",
+            &[id.into()],
+        )
+        .map(drop)
+}
+
 impl HistoryStore {
     /// Fails if the store does not have the tables of the jobs yet.
     fn check_replays(&self) -> Result<()> {
@@ -90,8 +112,43 @@ impl HistoryStore {
 
     /// Stores a job for the workers, and returns its id.
     pub fn create_replay(&mut self, request: &ReplayRequest, now: u64) -> Result<u64> {
-        let sql = "INSERT INTO {replays} SELECT coalesce(max(id), 0) + 1, $1, 0, '', 0, 0, 0, $2, $3 FROM {replays} RETURNING id";
-        let parameters = row![now, json(request), json(&ReplayProgress::default())];
+        self.insert_replay(request, 1, now)
+    }
+
+    /// Like [`Self::create_replay`], for a job that a tenant may see. Its id is the time, or else the next free number, and so
+    /// does not reveal how many jobs others have.
+    pub fn create_tenant_replay(&mut self, request: &ReplayRequest, now: u64) -> Result<u64> {
+        let tenant = request.filter.tenant.as_deref().unwrap_or_default();
+        let jobs = self.tenant_replays(tenant, u64::MAX, MAX_PER_TENANT as u64 + 10)?;
+        for job in jobs.iter().skip(MAX_PER_TENANT - 1) {
+            if job.request.by_tenant && job.finished_at.is_some() {
+                self.in_catalog(Access::Write, |database| remove(database, job.id))?;
+            }
+        }
+        self.insert_replay(request, now, now)
+    }
+
+    /// Removes some of the jobs that ended before `cutoff`, and adds the index by tenant, which belongs to no schema version.
+    pub(super) fn maintain_replays(&mut self, cutoff: u64) -> Result<()> {
+        if self.replays(1)?.is_empty() {
+            return Ok(());
+        }
+        let expired = self.replays_where(
+            "id < $1 AND finished_at BETWEEN 1 AND $1 ORDER BY id LIMIT 200",
+            &[cutoff.into()],
+        )?;
+        let index = format!(
+            "CREATE INDEX IF NOT EXISTS replays_by_tenant ON {{replays}} ({REQUEST_START})"
+        );
+        self.in_catalog(Access::Exclusive, |database| {
+            database.query(Scope::Catalog, &index, &[])?;
+            expired.iter().try_for_each(|job| remove(database, job.id))
+        })
+    }
+
+    fn insert_replay(&mut self, request: &ReplayRequest, min_id: u64, now: u64) -> Result<u64> {
+        let sql = "INSERT INTO {replays} SELECT coalesce(max(id) + 1, $4), $1, 0, '', 0, 0, 0, $2, $3 FROM {replays} WHERE id >= $4 RETURNING id";
+        let parameters = row![now, json(request), json(&ReplayProgress::default()), min_id];
         self.in_catalog(Access::Exclusive, |database| {
             let rows = database.query(Scope::Catalog, sql, &parameters.0)?;
             Ok(rows.first().ok_or(HistoryError::Damaged)?.unsigned(0)?)
@@ -111,11 +168,12 @@ impl HistoryStore {
     /// Returns up to `limit` of the jobs whose filter names a tenant and whose ids are below `before`, newest first.
     pub fn tenant_replays(&mut self, tenant: &str, before: u64, limit: u64) -> Result<Vec<Replay>> {
         let start = [br#"{"filter":{"tenant":"#, &*json(&tenant)].concat();
+        let end = [&*start, &[u8::MAX]].concat();
+        // `+ 0` keeps the planners from reading all jobs in the order of their ids.
         let condition = format!(
-            "substr(request, 1, {}) = $1 AND id < $2 ORDER BY id DESC LIMIT $3",
-            start.len()
+            "{REQUEST_START} BETWEEN $1 AND $2 AND id + 0 < $3 ORDER BY id + 0 DESC LIMIT $4"
         );
-        self.replays_where(&condition, &row![start, before, limit].0)
+        self.replays_where(&condition, &row![start, end, before, limit].0)
     }
 
     /// Cancels the jobs that a tenant has created itself, and hides them from any later tenant of the same name.

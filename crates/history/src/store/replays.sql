@@ -2,7 +2,7 @@
 -- but cannot read the payloads that version 2 writes.
 INSERT INTO {schema_versions} VALUES (2, 1);
 
--- A job's row is also its audit record, and is never removed. 0 stands for a missing time or owner.
+-- A job's row is also its audit record. 0 stands for a missing time or owner.
 CREATE TABLE {replays} (
     id BIGINT PRIMARY KEY,
     created_at BIGINT NOT NULL,

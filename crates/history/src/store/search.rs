@@ -12,6 +12,7 @@ use uuid::Uuid;
 use super::HistoryStore;
 use super::gaps::{self, Gap};
 use super::partitions::Partitions;
+use super::usage::{self, RemovedPeriod};
 use crate::database::{Access, Database, Row, Scope, Value, parameter_list};
 use crate::error::{HistoryError, Result};
 use crate::key;
@@ -107,12 +108,23 @@ pub struct Page {
     pub next: Option<Uuid>,
     /// The gaps in the period that this page covers.
     pub gaps: Vec<Gap>,
+    /// Set if that period reaches past the records that are kept.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub removed: Option<RemovedPeriod>,
 }
 
 /// An index, as its table and first column, and the value to find.
 type IndexEntry = (&'static str, &'static str, Value);
 
 impl Filter {
+    /// Selects all events of a tenant.
+    pub fn for_tenant(tenant: &str) -> Self {
+        Self {
+            tenant: Some(tenant.to_owned()),
+            ..Self::default()
+        }
+    }
+
     /// Returns a filter that also excludes the events that arrived at or after `time`.
     #[must_use]
     pub fn before(&self, time: u64) -> Self {
@@ -260,11 +272,7 @@ pub(super) struct Search<'a> {
 impl Search<'_> {
     /// Returns the keys between which the events are. Neither is included.
     fn range(&self) -> (Uuid, Uuid) {
-        let low = Uuid::from_u128(
-            key::first_at(self.filter.since.unwrap_or(0))
-                .as_u128()
-                .saturating_sub(1),
-        );
+        let low = key::last_before(self.filter.since.unwrap_or(0));
         let high = self.filter.until.map_or(Uuid::max(), key::first_at);
         match (self.after, self.order) {
             (None, _) => (low, high),
@@ -321,7 +329,12 @@ impl Search<'_> {
         let mut events = Vec::new();
         for partition in self.ordered(partitions.between(low, high).to_vec()) {
             let mut keys = Vec::new();
-            for (probe, (sql, parameters)) in &statements {
+            // A partition has copies of the next one's records if it has just absorbed that.
+            let end = partitions
+                .after(partition)
+                .map_or(high, |next| high.min(key::first_at(next.start)));
+            for (probe, (sql, parameters)) in &mut statements {
+                parameters[1] = end.into();
                 if let Some((sql, value)) = probe
                     && database
                         .query(partition.scope(), sql, std::slice::from_ref(value))?
@@ -443,7 +456,14 @@ impl HistoryStore {
                 ((low, _), Some(next), Order::OldestFirst) => (low, next),
             };
             let gaps = gaps::overlapping(database, key::time(low), key::time(high))?;
-            Ok(Page { events, next, gaps })
+            let since = key::time(low).max(filter.since.unwrap_or(0));
+            let removed = usage::removed_period(database, partitions, filter, since)?;
+            Ok(Page {
+                events,
+                next,
+                gaps,
+                removed,
+            })
         })
     }
 }

@@ -12,7 +12,7 @@ use super::search::{EventSummary, Filter, MAX_PAGE, Order, Search, summaries};
 use crate::database::{Access, Database, Row, Value};
 use crate::error::{HistoryError, Result};
 use crate::key;
-use crate::payload::{self, Payload, Signatures};
+use crate::payload::{self, Payload};
 use crate::record::State;
 
 const DELIVERIES: &str = "SELECT delivery, source, id, status, rejection FROM {deliveries}";
@@ -253,7 +253,7 @@ impl Lookup<'_> {
         {
             Some(row) => payload::decode(row.bytes(0)?)
                 .map(|(payload, signatures)| (Some(payload), signatures))?,
-            None => (None, Signatures::default()),
+            None => (None, hookgate_mask::Masker::default()),
         };
         let sql = "SELECT happened_at, kind, destination, status, latency, detail FROM {steps} WHERE event = $1 ORDER BY happened_at, serial";
         let mut steps = Vec::new();
@@ -272,7 +272,9 @@ impl Lookup<'_> {
                 status: Some(row.unsigned(3)?).filter(|status| *status != 0),
                 latency_ms: (!latency.is_zero())
                     .then(|| (latency.as_secs_f64() * 1e6).round() / 1e3),
-                detail: signatures.mask(String::from_utf8_lossy(row.bytes(5)?).into()),
+                detail: signatures
+                    .mask(&String::from_utf8_lossy(row.bytes(5)?))
+                    .into(),
             });
         }
         // A worker can start before the gateway has seen the queue's confirmation.

@@ -7,13 +7,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use hookgate_message::{METADATA_ONLY, Received};
 use uuid::Uuid;
 
-use super::HistoryStore;
 use super::erase::Erasures;
+use super::{HistoryStore, notifications};
 use crate::database::{Access, Database, Row, Scope, row};
 use crate::error::{HistoryError, Result};
 use crate::key;
 use crate::payload::Encoder;
-use crate::record::{DeliveryRecord, EventRecord, Record, State, Step, StepKind};
+use crate::record::{DeliveryRecord, EventRecord, Record, State, Step, StepKind, tenant_of};
 
 const SET_QUEUED_AT: &str = "
     INSERT INTO {events} AS e {values} ON CONFLICT (event) DO UPDATE SET queued_at = excluded.queued_at WHERE e.queued_at = 0";
@@ -49,10 +49,6 @@ fn other_provider_id<'a>(event: &'a Received<'_>) -> Option<&'a str> {
         .id
         .as_deref()
         .filter(|id| *id != key::base_id(event.id))
-}
-
-fn tenant_of(delivery: &DeliveryRecord) -> &str {
-    delivery.source.split('/').next().unwrap_or_default()
 }
 
 fn event_row(key: Uuid, record: &EventRecord, event: &Received<'_>) -> Row {
@@ -114,7 +110,7 @@ impl<'a> Batch<'a> {
             latency,
             &*step.stored_kind(),
             &*step.destination,
-            step.detail.clone().into_bytes(),
+            step.detail.as_bytes().to_vec(),
         ]);
         let Some(next) = step.state() else {
             return;
@@ -148,7 +144,7 @@ impl<'a> Batch<'a> {
             record.delivery,
             key::id_term(&record.id),
             i64::from(record.status),
-            tenant_of(record),
+            tenant_of(&record.source),
             &*record.source,
             &*record.id,
             record.rejection.clone(),
@@ -245,7 +241,7 @@ impl<'a> KeyedRecord<'a> {
                 let event = Received::read_unresolved(&event.message).ok()?;
                 (key::from_context(&event.context), event.tenant, Some(event))
             }
-            Record::Delivery(delivery) => (delivery.delivery, tenant_of(delivery), None),
+            Record::Delivery(delivery) => (delivery.delivery, tenant_of(&delivery.source), None),
             Record::Step { event, tenant, .. } => (*event, tenant.as_str(), None),
         };
         Some(Self {
@@ -271,7 +267,11 @@ impl HistoryStore {
         self.database.check_space()?;
         let mut encoder = Encoder::new(self.version)?;
         self.transact(Access::Write, |database, partitions| {
-            let erasures = Erasures::read(database, lowest, highest)?;
+            let mut erasures = Erasures::read(database, lowest, highest)?;
+            let events = records
+                .iter()
+                .filter_map(|record| Some((record.key, record.event.as_ref()?)));
+            notifications::exclude_erased(database, events, &mut erasures)?;
             let mut batches = BTreeMap::<i64, Batch<'_>>::new();
             for KeyedRecord {
                 key,

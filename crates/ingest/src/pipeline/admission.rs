@@ -14,11 +14,15 @@ use super::acceptor::{Acceptor, StepResult};
 use super::event::PendingEvent;
 use super::identify::Recurrence;
 use crate::outcome::{Outcome, OverloadLimit};
+use crate::storage::SpaceRequest;
 use crate::tenants::{ClaimOutage, Source};
 
 /// The range of `Retry-After` values for senders that are rejected under backpressure, in seconds. The value is random
 /// so that the senders do not all retry at the same time.
 const RETRY_AFTER: std::ops::RangeInclusive<u64> = 5..=15;
+
+/// An allowance for the attributes of a message and the records that refer to it, in bytes.
+const MESSAGE_OVERHEAD: u64 = 2 << 10;
 
 impl<B: Backend> Acceptor<B> {
     /// Decides whether work on the event may start. Known events get a response or are allowed to finish, and new events
@@ -32,7 +36,7 @@ impl<B: Backend> Acceptor<B> {
         L: Future<Output = Result<Option<Claim>, StoreError>>,
     {
         let source = &*pending.source;
-        let reached = self.reached_limit(&pending.source);
+        let reached = self.reached_limit(pending);
         if reached.is_none() && source.quota.limits.rate.is_none() {
             return StepResult::Continue;
         }
@@ -72,14 +76,22 @@ impl<B: Backend> Acceptor<B> {
     }
 
     /// Returns the rejection of an event that is known to be new, if a limit has been reached.
-    pub(super) fn admit_new(&self, source: &Source) -> Option<Outcome> {
-        self.rejection(source, self.reached_limit(source))
+    pub(super) fn admit_new(&self, pending: &PendingEvent) -> Option<Outcome> {
+        self.rejection(&pending.source, self.reached_limit(pending))
     }
 
     /// Returns the limit, other than the tenant's rate, at which a new event would be rejected now.
-    fn reached_limit(&self, source: &Source) -> Option<OverloadLimit> {
+    fn reached_limit(&self, pending: &PendingEvent) -> Option<OverloadLimit> {
+        let source = &pending.source;
+        let storage = &self.pressure.storage;
         if source.quota.is_backlog_full() {
             Some(OverloadLimit::Backlog)
+        } else if let Err(limit) = storage.admit(
+            source.tenant.as_str(),
+            &source.quota.limits,
+            space_for(pending),
+        ) {
+            Some(limit)
         } else {
             (!self.pressure.admits(&source.tenant)).then_some(OverloadLimit::Pressure)
         }
@@ -98,6 +110,20 @@ impl<B: Backend> Acceptor<B> {
             self.telemetry.limited(&source.metrics, limit.name());
         }
         Some(Outcome::Overloaded { retry_after, limit })
+    }
+}
+
+fn space_for(pending: &PendingEvent) -> SpaceRequest {
+    let prepared = pending.prepared.as_deref();
+    let body = prepared.map_or(pending.delivery.body.len(), |prepared| {
+        prepared.message.body.len()
+    }) as u64;
+    let is_large = prepared.is_some_and(|prepared| prepared.object.is_some());
+    let payload = if is_large { body } else { 0 };
+    SpaceRequest {
+        message: body - payload + MESSAGE_OVERHEAD,
+        payload,
+        is_from_spill: pending.flags.spilled,
     }
 }
 

@@ -1,6 +1,7 @@
 //! An authenticated event on its way into the queue.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Acquire;
 use std::time::Duration;
 
 use hookgate_backend::delivery::message::{Envelope, Flags};
@@ -113,7 +114,8 @@ impl PendingEvent {
             tokens: &self.tokens,
             sender: self.sender,
             trace: hookgate_trace::Trace::for_delivery(self.delivery.id),
-            tenant_version: self.source.tenant_version,
+            tenant_version: Some(self.source.tenant_version.load(Acquire))
+                .filter(|version| *version > 0),
         }
     }
 }

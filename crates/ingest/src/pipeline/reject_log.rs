@@ -130,8 +130,14 @@ fn cause(source: &Source, outcome: &Outcome) -> Option<RejectCause> {
             OverloadLimit::Pressure => "too many events are queued or in flight (`queue.pressure`)",
             OverloadLimit::Rate => "the tenant has exceeded its rate of new events (`limits.rate`)",
             OverloadLimit::Spill => "the tenant's spill is full (`limits.max_spill`)",
+            OverloadLimit::Stored => {
+                "the tenant's stored events are too large in total (`limits.max_stored`)"
+            }
+            OverloadLimit::Disk => {
+                "the disk is filling up, and the event would exceed the tenant's share of it"
+            }
             OverloadLimit::Backlog => {
-                "too many of the tenant's events are in the backlog (`limits.max_backlog`)"
+                "too many of the tenant's events are in the backlog or parked (`limits.max_backlog`)"
             }
         },
         Outcome::Unavailable => {

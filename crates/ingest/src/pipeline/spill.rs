@@ -5,8 +5,10 @@
 mod drain;
 pub(super) mod record;
 
+use std::collections::HashMap;
 use std::sync::Arc;
 
+use hookgate_backend::delivery::Name;
 use hookgate_backend::{Backend, failpoint};
 use hookgate_telemetry::target;
 
@@ -14,8 +16,9 @@ use super::event::PendingEvent;
 use super::large::CopyBudget;
 use super::offload::blocking;
 use super::{Gateway, MessageBuilder};
-use crate::outcome::{Outcome, OverloadLimit};
+use crate::outcome::Outcome;
 use crate::spill::{SpillEntry, SpillIndex, SpillStatus, group_digest};
+use crate::storage::StorageLedger;
 
 /// The `Retry-After` for a tenant whose spill is full, in seconds.
 const RETRY_AFTER: std::ops::RangeInclusive<u64> = 30..=90;
@@ -32,6 +35,7 @@ impl Spill {
     async fn write(
         &self,
         messages: &Arc<MessageBuilder>,
+        storage: &StorageLedger,
         pending: PendingEvent,
     ) -> Result<(), Outcome> {
         let store = messages.payloads.as_ref().ok_or(Outcome::Unavailable)?;
@@ -51,15 +55,15 @@ impl Spill {
             group: group_digest(&pending.group),
             size: bytes.len() as u64,
         };
-        if !self.index.reserve(
-            &source.tenant,
-            entry,
-            source.quota.limits.max_spill.unwrap_or(u64::MAX),
-        ) {
-            return Err(Outcome::Overloaded {
-                retry_after: fastrand::u64(RETRY_AFTER),
-                limit: OverloadLimit::Spill,
-            });
+        let overloaded = |limit| Outcome::Overloaded {
+            retry_after: fastrand::u64(RETRY_AFTER),
+            limit,
+        };
+        let (max_bytes, limit) = storage
+            .admit_to_spill(source.tenant.as_str(), &source.quota.limits, entry.size)
+            .map_err(overloaded)?;
+        if !self.index.reserve(&source.tenant, entry, max_bytes) {
+            return Err(overloaded(limit));
         }
         failpoint::here(failpoint::BEFORE_SPILL);
         let written = store.put(&entry.key(&names), bytes).await;
@@ -79,10 +83,19 @@ impl<B: Backend> Gateway<B> {
             .map(|_| self.spill.index.status(self.clock.wall_ms()))
     }
 
+    /// Returns the size of the spill of each tenant that has one.
+    pub fn spill_by_tenant(&self) -> HashMap<Name, u64> {
+        self.spill.index.bytes_by_tenant()
+    }
+
     /// An event that `is_blocked` has not tried the queue. It does so if it cannot be spilled and its group's order allows it.
     pub(super) async fn spill(self: Arc<Self>, pending: PendingEvent, is_blocked: bool) -> Outcome {
         let source = &pending.source;
-        let Err(error) = self.spill.write(&self.messages, pending.clone()).await else {
+        let Err(error) = self
+            .spill
+            .write(&self.messages, &self.pressure.storage, pending.clone())
+            .await
+        else {
             self.telemetry.payloads.spilled.inc();
             if let Some(line) = source.metrics.record_rejection("spilled") {
                 tracing::info!(target: target::PIPELINE, left_out = line.suppressed, "spilled");

@@ -202,7 +202,7 @@ impl<B: Backend> Acceptor<B> {
     /// Sends an event from a source that treats every delivery as a new event. Such an event is neither claimed nor
     /// settled.
     pub(super) async fn send_without_dedup(&self, pending: &PendingEvent, guard: &LeaderGuard) {
-        if let Some(rejection) = self.admit_new(&pending.source) {
+        if let Some(rejection) = self.admit_new(pending) {
             return guard.publish(rejection);
         }
         if let Err(outcome) = self.messages.upload(pending).await {

@@ -1,14 +1,16 @@
 //! Redacts a rejected request, keeping enough to recognize it but no credentials.
 //!
 //! A rejected request may carry a valid secret in an unexpected place. A header value is therefore redacted if its name
-//! or format suggests a credential, or if it contains one of the source's secrets. The query string is always
-//! redacted.
+//! or format suggests a credential, or if it contains one of the source's secrets. The same applies to the path.
+//! The query string is always redacted.
 
 use std::sync::OnceLock;
 
 use data_encoding::HEXLOWER;
 use hookgate_backend::delivery::url::Url;
 use hookgate_backend::delivery::{Delivery, redact};
+use hookgate_mask::{MaskedText, Masker};
+use hookgate_message::Name;
 use hookgate_plugin_host::crypto;
 use http::request::Parts;
 use http::{HeaderMap, HeaderName, HeaderValue, Method};
@@ -24,10 +26,11 @@ const MAX_BYTES: usize = 4 << 10;
 /// The maximum stored length of a method or header name, and of a header value, in bytes.
 const MAX_NAME: usize = 64;
 const MAX_VALUE: usize = 256;
+/// The minimum length of a word that may be an unknown secret.
+const MIN_SECRET: usize = 16;
 
-/// The bytes that separate the fields of a header value, and the words within a field.
+/// The bytes that separate the fields of a header value.
 const FIELD_ENDS: &[u8] = b"\"',;&()";
-const WORD_ENDS: &[u8] = b" \t=:/";
 
 /// Authentication schemes and parameter names that precede a credential. A longer word that ends in one of them, such as
 /// `ApiKey` or `access_token`, also counts.
@@ -76,10 +79,10 @@ const PLAIN: [&str; 19] = [
 /// A rejected request without its credentials and body.
 #[derive(Debug, Serialize)]
 pub struct RedactedRequest {
-    method: String,
+    method: MaskedText,
     /// The request path. A query string is replaced with `?…`.
-    path: String,
-    headers: Vec<(String, String)>,
+    pub path: MaskedText,
+    headers: Vec<(MaskedText, MaskedText)>,
     headers_left_out: usize,
     /// The size of the body. If the body was not fully read, this is the length that the sender declared, if any.
     body_bytes: Option<u64>,
@@ -114,14 +117,16 @@ impl RedactedRequest {
         source: Option<&Source>,
     ) -> Self {
         let ready = source.and_then(|source| source.state.as_ref().ok());
+        let no_secrets = Masker::default();
+        let masker = ready.map_or(&no_secrets, |ready| ready.setup.keys.masker());
         let mut bytes = 0;
         let headers: Vec<_> = all
             .iter()
             .take(MAX_HEADERS)
             .map(|(name, value)| {
                 (
-                    truncate(name.as_str(), MAX_NAME),
-                    display_value(name, value, ready),
+                    masker.mask(&truncate(name.as_str(), MAX_NAME)),
+                    MaskedText::new(&display_value(name, value, ready)),
                 )
             })
             .take_while(|(name, value)| {
@@ -130,8 +135,8 @@ impl RedactedRequest {
             })
             .collect();
         Self {
-            method: truncate(method.as_str(), MAX_NAME),
-            path: Url::parse(target).shown(),
+            method: masker.mask(&truncate(method.as_str(), MAX_NAME)),
+            path: display_target(target, ready),
             headers_left_out: all.len() - headers.len(),
             headers,
             body_bytes,
@@ -151,7 +156,7 @@ fn display_value(name: &HeaderName, value: &HeaderValue, ready: Option<&ReadySou
     let value = value.as_bytes();
     let is_withheld = match ready {
         Some(ready) if ready.signature_headers.contains(name) => true,
-        Some(ready) if holds_secret(value, |text| ready.setup.keys.has_secret(text)) => true,
+        Some(ready) if holds_secret(value, ready.setup.keys.masker()) => true,
         _ if is_plain => false,
         Some(_) => is_credential(name, value),
         None => true,
@@ -168,18 +173,43 @@ fn display_value(name: &HeaderName, value: &HeaderValue, ready: Option<&ReadySou
     }
 }
 
-/// Returns whether a header value contains one of the source's secrets: alone, as a word, or at the end of a field, as
-/// in `Token SECRET` or `a=1; key="SECRET"`. The number of comparisons is linear in the length of the value.
-fn holds_secret(value: &[u8], is_secret: impl Fn(&[u8]) -> bool) -> bool {
-    let ends_with_secret = |field: &[u8]| {
-        let field = field.trim_ascii();
-        let mut bytes = field.iter().enumerate();
-        is_secret(field)
-            || bytes.any(|(at, byte)| WORD_ENDS.contains(byte) && is_secret(&field[at + 1..]))
-    };
-    let mut fields = value.split(|byte| FIELD_ENDS.contains(byte));
-    let mut words = value.split(|byte| FIELD_ENDS.contains(byte) || WORD_ENDS.contains(byte));
-    ends_with_secret(value) || fields.any(ends_with_secret) || words.any(&is_secret)
+/// Returns whether the part of a header value that would be stored contains a secret, apart from the credentials of a URL.
+fn holds_secret(value: &[u8], masker: &Masker) -> bool {
+    let text = String::from_utf8_lossy(value);
+    masker.mask_start(&text, MAX_VALUE) != Masker::default().mask_start(&text, MAX_VALUE)
+}
+
+/// Returns the path without the source's secrets, and only up to the first segment that may be another secret. Without a working
+/// source no secret is known, so anything long after the source's name is omitted.
+fn display_target(target: &str, ready: Option<&ReadySource>) -> MaskedText {
+    let url = Url::parse(target);
+    let masked = ready.map(|ready| {
+        ready
+            .setup
+            .keys
+            .masker()
+            .mask_start(url.path, 2 * MAX_VALUE)
+    });
+    let path = masked.as_deref().unwrap_or(url.path);
+    let is_ingress = path.starts_with("/in/");
+    let mut start = 0;
+    for (index, segment) in path.split_inclusive('/').take(MAX_VALUE).enumerate() {
+        let word = segment.trim_end_matches('/');
+        let is_long = word.is_ascii() && (MIN_SECRET..=MAX_VALUE).contains(&word.len());
+        let is_suspect = match index {
+            _ if ready.is_some() => index > 3 && is_opaque(word.as_bytes()),
+            2 if is_ingress => is_long && Name::new(word).is_none(),
+            3 if is_ingress => is_long && (Name::new(word).is_none() || is_opaque(word.as_bytes())),
+            4.. if is_ingress => path.len() - start >= MIN_SECRET,
+            _ => is_long,
+        };
+        if is_suspect {
+            break;
+        }
+        start += segment.len();
+    }
+    let path = &truncate(path, start);
+    MaskedText::new(&Url { path, ..url }.shown())
 }
 
 /// Returns whether a value labels a part of itself as a credential, as in `Token …` or `user=a; password=…`. The
@@ -210,10 +240,9 @@ fn is_credential(name: &HeaderName, value: &[u8]) -> bool {
 
 /// Returns whether a value contains a long word with both letters and digits, as keys, MACs and tokens do.
 fn is_opaque(value: &[u8]) -> bool {
-    const MIN_LENGTH: usize = 16;
     let mut words = value.split(|byte| !byte.is_ascii_alphanumeric() && !b"+/_-".contains(byte));
     words.any(|word| {
-        word.len() >= MIN_LENGTH
+        word.len() >= MIN_SECRET
             && word.iter().any(u8::is_ascii_digit)
             && word.iter().any(u8::is_ascii_alphabetic)
     })
@@ -251,9 +280,29 @@ mod tests {
     }
 
     #[test]
+    fn an_unknown_path_keeps_its_names_but_no_possible_secret() {
+        for (target, expected) in [
+            (
+                "/in/acme/stripe-production/v1?a",
+                "/in/acme/stripe-production/v1?…",
+            ),
+            ("/in/acme/typo/aGVsbG8/d29ybGQ+IQ==", "/in/acme/typo/…"),
+            ("/in/acme/0123456789abcdef", "/in/acme/…"),
+            (
+                "/hooks/in/acme/orders/a-secret-without-digits",
+                "/hooks/in/acme/orders/…",
+            ),
+        ] {
+            assert_eq!(&*display_target(target, None), expected);
+        }
+    }
+
+    #[test]
     fn a_secret_is_found_anywhere_in_a_value() {
         let holds = |value: &str, secret: &str| {
-            holds_secret(value.as_bytes(), |text| text == secret.as_bytes())
+            let mut masker = Masker::default();
+            masker.add_secret(secret.as_bytes());
+            holds_secret(value.as_bytes(), &masker)
         };
         for secret in ["hush", "two words", "aGk/a=="] {
             for form in [

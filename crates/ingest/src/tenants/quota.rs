@@ -24,8 +24,10 @@ pub struct TenantLimits {
     pub rate: Option<RateLimit>,
     /// The maximum size of a request body in bytes.
     pub max_body: Option<usize>,
-    /// The number of events in the backlog from which new events are rejected.
+    /// The number of waiting and parked events from which new events are rejected.
     pub max_backlog: Option<u64>,
+    /// The total size of the backlog, parked events and payloads in bytes from which new events are rejected.
+    pub max_stored: Option<u64>,
     /// The maximum total size of the spilled events in bytes.
     pub max_spill: Option<u64>,
 }

@@ -109,8 +109,9 @@ impl<B: Backend> Ingress<B> {
                 503,
             ),
         };
+        let request = RedactedRequest::unread(&head, body.size_hint().exact(), None);
         if let Some(line) = self.gateway.telemetry.unroutable() {
-            let path = shown_path(head.uri.path());
+            let path = shown_path(request.path.trim_end_matches("?…"));
             let left_out = line.suppressed;
             tracing::info!(target: INGRESS, %delivery, %sender, path, near, left_out, "{reason}: refused with {status}");
         }
@@ -119,7 +120,6 @@ impl<B: Backend> Ingress<B> {
             ..RejectHints::default()
         };
         let cause = RejectCause::explained("unknown-source", reason, Some(clues));
-        let request = RedactedRequest::unread(&head, body.size_hint().exact(), None);
         let arrival = (delivery, self.gateway.clock.wall_ms());
         let mut reject = RejectedDelivery::new(arrival, None, outcome, cause, Some(request));
         reject.sender = Some(sender);

@@ -232,6 +232,7 @@ impl<C: Consume> SqsCall<'_, C> {
         system.extend(input.attribute_names);
         let request = ReceiveRequest {
             capacity: None,
+            skipped: Vec::new(),
             max: max.and_then(|max| usize::try_from(max).ok()).unwrap_or(1),
             visibility: hidden.unwrap_or(self.queues.policy().visibility),
             wait: Duration::from_secs(wait.unwrap_or(0)),

@@ -15,6 +15,7 @@ use hookgate_delivery::parking::backlog::store::{
     BacklogStore, BacklogWrite, KeyLookup, StoreOverview, placed_entry,
 };
 use hookgate_delivery::parking::store::ParkedStore as _;
+use hookgate_delivery::parking::usage::UsageByTenant;
 use hookgate_delivery::parking::{KEYS_PAGE, ParkingError};
 
 use super::backlog_items::{
@@ -373,6 +374,14 @@ impl BacklogStore for DynamoParking {
         self.has_markers
             .store(BacklogSettings::of(&overview)?.is_enabled, Relaxed);
         Ok(overview)
+    }
+
+    async fn usage(&self) -> Result<UsageByTenant, ParkingError> {
+        self.sum_usage().await
+    }
+
+    async fn erase_traces(&self, tenant: &str) -> Result<(), ParkingError> {
+        self.erase_from_audit(tenant).await
     }
 
     async fn put_setting(&self, name: &str, value: &str) -> Result<(), ParkingError> {

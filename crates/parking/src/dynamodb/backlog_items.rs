@@ -6,7 +6,7 @@
 //! | `key#` + ordering key | `b#` + destination, position | An entry, or the first part of a large entry |
 //! | `key#` + ordering key | `c#` + destination, position, number | A further part of an entry |
 //! | `due#` + shard + `#` + destination | Due time, ordering key | The index of waiting keys by due time |
-//! | `oldest#` + shard + `#` + destination | Time of the first entry, ordering key | The index of waiting keys by age |
+//! | `oldest#` + shard + `#` + destination | Time of the first entry, ordering key | The index of waiting keys by age, with their tenants and usage |
 //! | `parked#` + shard | Ordering key, destination | A copy of the record of a key that is not waiting |
 //! | `totals#` + shard | Destination, tenant | The number of entries of waiting keys |
 //! | `settings` | The name | A setting |
@@ -26,7 +26,8 @@ use ring::digest::{SHA256, digest};
 
 use super::DynamoParking;
 use super::record::{
-    Item, PART_BYTES, key_partition, names, number, primary_key, progress_item, progress_key, text,
+    Item, PART_BYTES, as_text, key_partition, names, number, primary_key, progress_item,
+    progress_key, text,
 };
 
 /// The number of shards. It is part of the stored format.
@@ -86,6 +87,12 @@ fn index_keys(record: Option<&KeyRecord>) -> Vec<Item> {
     }
 }
 
+fn is_in_age_index(item: &Item) -> bool {
+    item.get("pk")
+        .and_then(as_text)
+        .is_some_and(|partition| partition.starts_with("oldest#"))
+}
+
 /// The items of one write, except for the totals. If the write has a condition, it is on the first item.
 pub(super) struct WriteItems {
     pub items: Vec<TransactWriteItem>,
@@ -116,10 +123,18 @@ impl DynamoParking {
                     .as_ref()
                     .is_some_and(|after| !after.is_waiting())
             });
-            for mut item in after
-                .into_iter()
-                .filter(|item| copy.is_some() || !before.contains(item))
-            {
+            for mut item in after {
+                let measured = change.after.as_ref().filter(|_| is_in_age_index(&item));
+                let has_new_usage = measured
+                    .zip(change.before.as_ref())
+                    .is_some_and(|(after, before)| after.usage != before.usage);
+                if copy.is_none() && !has_new_usage && before.contains(&item) {
+                    continue;
+                }
+                if let Some(record) = measured.filter(|record| !record.usage.is_empty()) {
+                    let usage = serde_json::to_string(&(&record.route.tenant, record.usage))?;
+                    item.insert("usage".into(), text(usage));
+                }
                 item.extend(copy.as_ref().map(|copy| ("record".to_owned(), text(copy))));
                 items.push(self.put_request(item)?);
             }

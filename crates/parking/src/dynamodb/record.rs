@@ -125,7 +125,9 @@ pub(super) fn parked_key(item: &Item) -> Result<Key, ParkingError> {
 
 /// Returns the expression attribute names for the DynamoDB reserved words that `expressions` use.
 pub(super) fn names(expressions: &[&str]) -> HashMap<String, String> {
-    let reserved = ["#state", "#until", "#worker", "#rate", "#version"];
+    let reserved = [
+        "#state", "#until", "#worker", "#rate", "#version", "#record",
+    ];
     let used = reserved
         .into_iter()
         .filter(|name| expressions.iter().any(|text| text.contains(name)));

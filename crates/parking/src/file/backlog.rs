@@ -5,12 +5,16 @@ use std::ops::Bound::{Excluded, Unbounded};
 
 use async_trait::async_trait;
 use hookgate_delivery::parking::ParkingError;
-use hookgate_delivery::parking::backlog::record::{BacklogId, KeyRecord, PlacedEntry};
+use hookgate_delivery::parking::backlog::record::{
+    BacklogId, BacklogState, KeyRecord, PlacedEntry,
+};
 use hookgate_delivery::parking::backlog::settings::ENABLED_BY_DEFAULT;
 use hookgate_delivery::parking::backlog::store::{
     BacklogStore, BacklogWrite, KeyLookup, StoreOverview, placed_entry, result_per_write,
 };
+use hookgate_delivery::parking::usage::{KeyUsage, UsageByTenant};
 use redb::{ReadOnlyTable, ReadTransaction, ReadableTable as _, TableDefinition, TableError};
+use serde::Deserialize;
 
 use super::FileParking;
 use super::backlog_tables::{
@@ -57,6 +61,35 @@ fn lookup(
     })
 }
 
+/// The fields of a [`KeyRecord`] that [`usage`] needs.
+#[derive(Deserialize)]
+struct UsageFields {
+    state: BacklogState,
+    #[serde(default)]
+    usage: KeyUsage,
+    route: TenantField,
+}
+
+#[derive(Deserialize)]
+struct TenantField {
+    tenant: String,
+}
+
+fn usage(transaction: &ReadTransaction) -> Result<UsageByTenant, ParkingError> {
+    let mut usage = UsageByTenant::default();
+    for row in transaction.open_table(BACKLOG_KEYS)?.iter()? {
+        // A damaged record is reported when its key is used, and must not lift the limits of all tenants.
+        if let Ok(record) = json::<UsageFields>(row?.1.value()) {
+            usage.add(
+                &record.route.tenant,
+                record.usage,
+                record.state == BacklogState::Waiting,
+            );
+        }
+    }
+    Ok(usage)
+}
+
 impl FileParking {
     /// Returns the first rows of a destination in an index by time.
     async fn earliest(
@@ -88,7 +121,7 @@ impl BacklogStore for FileParking {
     }
 
     async fn reclaim_space(&self) {
-        super::space::reclaim(self).await;
+        tokio::join!(super::space::reclaim(self), super::erasure::resume(self));
     }
 
     async fn lookup(&self, key: &str, idempotency_key: &str) -> Result<KeyLookup, ParkingError> {
@@ -209,6 +242,17 @@ impl BacklogStore for FileParking {
             Ok(StoreOverview { settings, totals })
         })
         .await
+    }
+
+    async fn usage(&self) -> Result<UsageByTenant, ParkingError> {
+        // Other reads would wait behind this one in the queue of reads.
+        self.run(|database| database.read(usage)).await
+    }
+
+    async fn erase_traces(&self, tenant: &str) -> Result<(), ParkingError> {
+        let tenant = tenant.to_owned();
+        self.run(move |database| super::erasure::erase(database, &tenant))
+            .await
     }
 
     async fn put_setting(&self, name: &str, value: &str) -> Result<(), ParkingError> {

@@ -5,11 +5,12 @@ use std::fs;
 use std::io::ErrorKind::{InvalidData, PermissionDenied, ReadOnlyFilesystem, UnexpectedEof};
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
-use std::sync::{OnceLock, PoisonError, RwLock};
+use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
+use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError, RwLock};
 use std::time::{Duration, Instant};
 
 use hookgate_delivery::parking::ParkingError;
-use redb::backends::InMemoryBackend;
+use redb::backends::{FileBackend, InMemoryBackend};
 use redb::{
     Builder, DatabaseError, ReadOnlyDatabase, ReadTransaction, ReadableDatabase, WriteTransaction,
 };
@@ -24,6 +25,9 @@ pub const FILE: &str = "parking.redb";
 
 /// The file that marks a store's directory until a restore or a repair has finished.
 pub const UNFINISHED: &str = "UNFINISHED";
+
+/// The extension of the file that is about to replace the database file.
+const REWRITTEN: &str = "rewritten";
 
 /// The size of the page cache in bytes. The default in redb is 1 GiB.
 const CACHE_BYTES: usize = 6 << 20;
@@ -48,7 +52,11 @@ struct OpenFile {
 /// The parking database file. Every method except [`Self::read_now`] may block.
 pub(super) struct ParkingFile {
     path: PathBuf,
-    inode: Option<u64>,
+    inode: Option<AtomicU64>,
+    /// Excludes writes and new snapshots, but not reads. It is locked before `opening`.
+    writing: Mutex<()>,
+    /// The earliest time for the next rewrite of the file. It is locked before `writing`.
+    pub next_rewrite: Mutex<Option<Instant>>,
     opening: RwLock<OpenFile>,
 }
 
@@ -117,6 +125,10 @@ impl ParkingFile {
             }
             other => ParkingError::Database(other.to_string()),
         })?;
+        // A process may have been killed during a rewrite.
+        let _ = path
+            .canonicalize()
+            .and_then(|path| fs::remove_file(path.with_extension(REWRITTEN)));
         // Sync the directory, because a new file survives a power failure only if its directory entry does.
         let synced = fs::File::open(directory.join(".")).and_then(|directory| directory.sync_all());
         synced
@@ -135,6 +147,8 @@ impl ParkingFile {
         Ok(Some(Self {
             path,
             inode: None,
+            writing: Mutex::default(),
+            next_rewrite: Mutex::default(),
             opening: RwLock::new(OpenFile::new(DatabaseHandle::Writable(database))),
         }))
     }
@@ -151,7 +165,9 @@ impl ParkingFile {
 
     fn from_handle(path: PathBuf, handle: DatabaseHandle) -> std::io::Result<Self> {
         Ok(Self {
-            inode: Some(path.metadata()?.ino()),
+            inode: Some(path.metadata()?.ino().into()),
+            writing: Mutex::default(),
+            next_rewrite: Mutex::default(),
             path,
             opening: RwLock::new(OpenFile::new(handle)),
         })
@@ -160,8 +176,11 @@ impl ParkingFile {
     /// Fails if the file was removed or replaced. Data written to an unlinked file would be lost when this process
     /// exits.
     pub fn expect_named(&self) -> Result<(), ParkingError> {
+        // A rewrite changes the path's inode and the expected one under this lock.
+        let _opening = self.opening.read().unwrap_or_else(PoisonError::into_inner);
+        let inode = self.inode.as_ref().map(|inode| inode.load(SeqCst));
         match self.path.metadata() {
-            Ok(file) if Some(file.ino()) == self.inode => Ok(()),
+            Ok(file) if Some(file.ino()) == inode => Ok(()),
             _ => Err(ParkingError::Gone(self.path.clone())),
         }
     }
@@ -188,6 +207,7 @@ impl ParkingFile {
 
     /// Begins a read transaction that holds no lock. Its reads fail if the file is reopened.
     pub fn snapshot(&self) -> Result<ReadTransaction, ParkingError> {
+        let _writing = self.exclude_writes();
         self.call(OpenFile::begin_read)
     }
 
@@ -215,6 +235,7 @@ impl ParkingFile {
         prevents_rollback: bool,
         change: impl FnOnce(&WriteTransaction) -> Result<T, ParkingError>,
     ) -> Result<T, ParkingError> {
+        let _writing = self.exclude_writes();
         self.call(|opening| {
             let DatabaseHandle::Writable(database) = &opening.handle else {
                 return Err(ParkingError::Database(
@@ -237,6 +258,14 @@ impl ParkingFile {
 
     /// Shortens the file as far as possible, while other calls wait. Returns false if a snapshot prevents that.
     pub fn compact(&self) -> Result<bool, ParkingError> {
+        self.compact_with(&self.exclude_writes())
+    }
+
+    fn exclude_writes(&self) -> MutexGuard<'_, ()> {
+        self.writing.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn compact_with(&self, _writing: &MutexGuard<'_, ()>) -> Result<bool, ParkingError> {
         let mut opening = self.opening.write().unwrap_or_else(PoisonError::into_inner);
         let DatabaseHandle::Writable(database) = &mut opening.handle else {
             return Ok(false);
@@ -247,6 +276,73 @@ impl ParkingFile {
                 Err(error.into())
             }
             result => Ok(result.is_ok()),
+        }
+    }
+
+    /// Replaces the file by a new one, which `copy` fills. Writes wait meanwhile. Returns false if a snapshot prevents that.
+    pub fn rewrite(
+        &self,
+        copy: impl FnOnce(&ReadTransaction, &WriteTransaction) -> Result<(), ParkingError>,
+    ) -> Result<bool, ParkingError> {
+        let writing = self.exclude_writes();
+        // This makes room for the copy, and detects a snapshot, which would fail when the file is closed.
+        if !self.compact_with(&writing)? {
+            return Ok(false);
+        }
+        let unusable = |reason| self.unusable(reason);
+        let path = self.path.canonicalize().map_err(unusable)?;
+        let temporary = path.with_extension(REWRITTEN);
+        let replace = || {
+            let file = fs::File::options()
+                .read(true)
+                .write(true)
+                .create(true)
+                .truncate(true)
+                .open(&temporary)
+                .map_err(unusable)?;
+            // Not every file system has permissions.
+            let _ = path
+                .metadata()
+                .and_then(|original| file.set_permissions(original.permissions()));
+            let database = builder().create_with_backend(FileBackend::new(file)?)?;
+            let transaction = database.begin_write()?;
+            copy(&self.call(OpenFile::begin_read)?, &transaction)?;
+            transaction.commit()?;
+            // See `transact_with`.
+            database.begin_write()?.commit()?;
+            self.expect_named()?;
+            self.switch_to(database, &temporary, &path)
+                .map_err(unusable)
+        };
+        replace()
+            .map(|()| true)
+            .inspect_err(|_| drop(fs::remove_file(&temporary)))
+    }
+
+    fn switch_to(
+        &self,
+        database: redb::Database,
+        temporary: &Path,
+        path: &Path,
+    ) -> std::io::Result<()> {
+        let inode = temporary.metadata()?.ino();
+        let directory = fs::File::open(path.with_file_name("."))?;
+        let mut opening = self.opening.write().unwrap_or_else(PoisonError::into_inner);
+        fs::rename(temporary, path)?;
+        *opening = OpenFile::new(DatabaseHandle::Writable(database));
+        if let Some(expected) = &self.inode {
+            expected.store(inode, SeqCst);
+        }
+        directory
+            .sync_all()
+            .inspect_err(|error| _ = opening.failure.set(error.to_string()))
+    }
+
+    /// Converts an error of the file system.
+    pub fn unusable(&self, reason: std::io::Error) -> ParkingError {
+        ParkingError::Unusable {
+            path: self.path.clone(),
+            reason,
         }
     }
 

@@ -45,7 +45,7 @@ fn count_events(transaction: &ReadTransaction) -> Result<u64, ParkingError> {
     Ok(transaction.open_table(EVENTS)?.len()? + transaction.open_table(BACKLOG_EVENTS)?.len()?)
 }
 
-fn used_bytes(transaction: &ReadTransaction) -> Result<u64, ParkingError> {
+pub(super) fn used_bytes(transaction: &ReadTransaction) -> Result<u64, ParkingError> {
     let mut used = 0;
     for table in transaction.list_tables()? {
         let stats = transaction.open_untyped_table(table)?.stats()?;

@@ -13,6 +13,7 @@ use hookgate_delivery::parking::backlog::record::{BacklogId, KeyRecord, PlacedEn
 use hookgate_delivery::parking::backlog::store::{
     BacklogStore, BacklogWrite, KeyChange, KeyLookup, StoreOverview, placed_entry, result_per_write,
 };
+use hookgate_delivery::parking::usage::UsageByTenant;
 use hookgate_delivery::program;
 use hookgate_postgres::session::{Parameter, Session};
 use tokio_postgres::Row;
@@ -225,7 +226,7 @@ impl PostgresParking {
     }
 
     /// Runs a query on the backlog's tables. Without those tables, there are no rows.
-    async fn read_backlog(
+    pub(super) async fn read_backlog(
         &self,
         sql: &str,
         parameters: &[&dyn Parameter],
@@ -350,6 +351,14 @@ impl BacklogStore for PostgresParking {
         }
         let settings = Some(settings);
         Ok(StoreOverview { settings, totals })
+    }
+
+    async fn usage(&self) -> Result<UsageByTenant, ParkingError> {
+        self.sum_usage().await
+    }
+
+    async fn erase_traces(&self, tenant: &str) -> Result<(), ParkingError> {
+        self.erase_from_audit(tenant).await
     }
 
     async fn put_setting(&self, name: &str, value: &str) -> Result<(), ParkingError> {

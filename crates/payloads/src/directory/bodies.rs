@@ -14,6 +14,15 @@ pub struct BodyFile {
     pub sha256: String,
     /// Whether a consumer has read or copied the body since it was written.
     pub is_fetched: bool,
+    /// The size in bytes.
+    pub size: u64,
+}
+
+impl BodyFile {
+    /// Returns the name of the body's tenant.
+    pub fn tenant(&self) -> &str {
+        self.key.split('/').nth(1).unwrap_or_default()
+    }
 }
 
 impl Directory {
@@ -24,6 +33,7 @@ impl Directory {
             bodies.extend((found.nlink() == 1).then(|| BodyFile {
                 sha256: key.rsplit('/').next().unwrap_or_default().to_owned(),
                 is_fetched: found.permissions().readonly(),
+                size: found.len(),
                 key,
             }));
             Ok(())

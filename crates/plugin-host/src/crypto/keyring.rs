@@ -1,7 +1,10 @@
 //! The keys of one source, by name.
 
+use std::sync::OnceLock;
+
+use hookgate_mask::Masker;
+
 use super::key::Key;
-use super::mac::verify_token;
 use super::public::PublicKey;
 
 /// A source's keys, indexed by the names that the manifest gives them. A name has several active values during a
@@ -10,6 +13,7 @@ use super::public::PublicKey;
 pub struct Keyring {
     secrets: KeysByName<Key>,
     public: KeysByName<PublicKey>,
+    masker: OnceLock<Masker>,
 }
 
 /// A list without spare capacity. Most sources have one name with one value, for which a map would need a kilobyte.
@@ -59,6 +63,7 @@ impl Keyring {
     /// Adds an active value to the secret `name`.
     pub fn add(&mut self, name: &str, key: Key) {
         self.secrets.add(name, key);
+        self.masker.take();
     }
 
     /// Adds an active public key.
@@ -71,10 +76,15 @@ impl Keyring {
         self.secrets.get(name)
     }
 
-    /// Returns whether `value` equals an active value of any secret.
-    pub fn has_secret(&self, value: &[u8]) -> bool {
-        let mut all = self.secrets.0.iter();
-        all.any(|(_, keys)| verify_token(keys, value).is_some())
+    /// Returns a masker of all active secrets. It is built on first use, because only rejections need it.
+    pub fn masker(&self) -> &Masker {
+        self.masker.get_or_init(|| {
+            let mut masker = Masker::default();
+            for key in self.secrets.0.iter().flat_map(|(_, keys)| keys) {
+                masker.add_secret(&key.bytes);
+            }
+            masker
+        })
     }
 
     /// Returns the active values of a public key, or `None` if no public key has this name.

@@ -1,4 +1,4 @@
-//! The job that removes the parked events, backlogs and history of deleted tenants.
+//! The job that removes the parked events, backlogs, history, recent rejections and metrics of deleted tenants.
 //!
 //! Every step can be repeated, so any number of processes may run the job at once, and any of them may die.
 
@@ -59,10 +59,18 @@ pub(super) async fn run(api: &ApiService, gateway: &Gateway<Backends>) {
         for deletion in api.follower.deletions(now) {
             let tenant = &deletion.tenant;
             let id = (deletion.tenant.clone(), deletion.reserved_until);
-            if !recent.has_settled(tenant, deletion.updated_at, &*gateway.clock)
-                || (deletion.is_finished && !repeats)
-                || purged.contains(&id)
+            if purged.contains(&id)
+                || !recent.has_settled(tenant, deletion.updated_at, &*gateway.clock)
             {
+                continue;
+            }
+            // Each process has its own, whichever of them finishes the job.
+            if !api.host.settings().file_tenants.contains_key(tenant) {
+                gateway.log.rejects.remove_tenant(tenant);
+                gateway.telemetry.remove_tenant(tenant);
+            }
+            if deletion.is_finished && !repeats {
+                purged.insert(id);
                 continue;
             }
             match Box::pin(purge(api, gateway, &deletion)).await {

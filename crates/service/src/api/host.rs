@@ -4,13 +4,15 @@ mod delivery;
 mod plugins;
 
 use std::collections::HashMap;
+use std::sync::atomic::Ordering::Release;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError, Weak};
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use hookgate_backend::delivery::Name;
 use hookgate_control::{
-    ControlSettings, Host, Location, Provider, TenantChange, TenantConfig, TenantState, Validation,
+    ControlSettings, Host, Location, Provider, SkippedObjects, TenantChange, TenantConfig,
+    TenantState, Validation,
 };
 use hookgate_engine::routing::tenant::TenantMode;
 use hookgate_history::Recorder;
@@ -140,7 +142,7 @@ impl TenantHost {
         }
     }
 
-    fn keep_quota(&self, tenant: &Name, sources: &[Source], exists: bool) {
+    fn keep_quota(&self, tenant: &Name, sources: &[Arc<Source>], exists: bool) {
         let mut quotas = self.quotas.lock().unwrap_or_else(PoisonError::into_inner);
         match sources.first() {
             Some(source) => drop(
@@ -154,15 +156,31 @@ impl TenantHost {
     }
 }
 
+/// Returns the running sources that `config` skips, followed by the `built` ones. They all share one quota.
+fn with_kept_sources(
+    running: &Tenants,
+    tenant: &Name,
+    config: &TenantConfig,
+    built: Vec<Source>,
+) -> Vec<Arc<Source>> {
+    let kept = running
+        .managed(tenant)
+        .filter(|source| config.skips_source(source.name.as_str()));
+    let mut sources: Vec<_> = kept.cloned().collect();
+    for mut source in built {
+        if let Some(first) = sources.first() {
+            source.quota = Arc::clone(&first.quota);
+        }
+        sources.push(Arc::new(source));
+    }
+    sources
+}
+
 /// Replaces a tenant's sources.
-fn serve(gateway: &Gateway<Backends>, tenant: &Name, sources: Vec<Source>, version: u64) {
-    let sources = sources.into_iter().map(|source| {
-        Arc::new(Source {
-            tenant_version: Some(version),
-            ..source
-        })
-    });
-    let sources: Vec<_> = sources.collect();
+fn serve(gateway: &Gateway<Backends>, tenant: &Name, sources: &[Arc<Source>], version: u64) {
+    for source in sources {
+        source.tenant_version.store(version, Release);
+    }
     sources
         .iter()
         .cloned()
@@ -170,7 +188,7 @@ fn serve(gateway: &Gateway<Backends>, tenant: &Name, sources: Vec<Source>, versi
         .follow(&gateway.tenants.load());
     let before = gateway
         .tenants
-        .rcu(|tenants| tenants.with_managed(tenant, &sources));
+        .rcu(|tenants| tenants.with_managed(tenant, sources));
     let now = gateway.tenants.load();
     for removed in before
         .managed(tenant)
@@ -261,20 +279,53 @@ impl Host for TenantHost {
         }
     }
 
+    fn can_keep(&self, tenant: &str, objects: &SkippedObjects) -> bool {
+        let Some(((gateway, worker), name)) = self
+            .gateway
+            .upgrade()
+            .zip(self.worker.upgrade())
+            .zip(Name::new(tenant))
+        else {
+            return false;
+        };
+        let role = self.context.load().active.loaded.settings.role;
+        let tenants = gateway.tenants.load();
+        let sources = tenants.managed(&name).filter(|source| {
+            source.state.is_ok() && objects.sources.contains(source.name.as_str())
+        });
+        let has_destinations = match worker.get() {
+            Some(worker) => worker.kept_parts(tenant, &objects.destinations).is_some(),
+            // In another role, the worker may be about to start.
+            None => role == Role::Gateway || objects.destinations.is_empty(),
+        };
+        has_destinations && (role == Role::Worker || sources.count() == objects.sources.len())
+    }
+
     fn apply(
         &self,
         TenantChange {
             config,
             state,
             version,
+            history_retention,
         }: TenantChange,
     ) {
         let plugins = self.plugins();
         let loaded = &plugins.context.active.loaded;
         let mut tenant = loaded.api_tenant(&config);
         let settings = std::mem::take(&mut tenant.sources);
+        if let Some((recorder, api)) = self.recorder().zip(loaded.settings.api.as_ref()) {
+            let retention = history_retention.or(api.default_history_retention());
+            let exists = state.is_some_and(|state| !state.is_deleted());
+            recorder.set_tenant_retention(&config.name, retention.filter(|_| exists));
+        }
         // The worker is first, so that a new source's events find their routes.
         if let Some(worker) = self.worker.upgrade().as_deref().and_then(OnceLock::get) {
+            if let Some(skipped) = &config.skipped
+                && let Some(kept) = worker.kept_parts(&config.name, &skipped.destinations)
+            {
+                tenant.kept = kept;
+            }
             let mode = state.map(|state| match state {
                 TenantState::Active => TenantMode::Deliver,
                 TenantState::Paused | TenantState::Disabled => TenantMode::Hold,
@@ -295,16 +346,18 @@ impl Host for TenantHost {
             .upgrade()
             .filter(|_| loaded.settings.role != Role::Worker);
         if let Some((gateway, name)) = gateway.zip(Name::new(&config.name)) {
+            let mut sources = Vec::new();
             if state.is_some_and(TenantState::is_enabled) {
                 tenant.sources = settings;
+                let built = plugins.sources(&config, &mut tenant, &gateway.telemetry);
+                sources = with_kept_sources(&gateway.tenants.load(), &name, &config, built);
             }
-            let sources = plugins.sources(&config, &mut tenant, &gateway.telemetry);
             self.keep_quota(
                 &name,
                 &sources,
                 state.is_some_and(|state| !state.is_deleted()),
             );
-            serve(&gateway, &name, sources, version);
+            serve(&gateway, &name, &sources, version);
         }
         let errors = tenant
             .problems

@@ -4,10 +4,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 
-use hookgate_backend::queue::QueueError;
 use hookgate_backend::queue::consume::{
     Consume, HandleError, QueueId, ReceiptHandle, ReceiveRequest, ReceivedMessage,
 };
+use hookgate_backend::queue::{QueueError, TenantId};
 use hookgate_delivery::broker::{Broker, BrokerError, Pulled};
 use hookgate_delivery::event::Event;
 use hookgate_engine::limits::Limits;
@@ -39,6 +39,27 @@ impl<Q: Consume> LocalBroker<Q> {
             waiting: Semaphore::new(1),
             interrupt: CancellationToken::new(),
         }
+    }
+
+    async fn receive(
+        &self,
+        max: usize,
+        may_wait: bool,
+        skipped: Vec<TenantId>,
+    ) -> Result<Vec<Pulled>, BrokerError> {
+        let request = ReceiveRequest {
+            max,
+            skipped,
+            capacity: Some(self.limits.max_in_flight),
+            visibility: self.limits.visibility,
+            wait: if may_wait { WAIT } else { Duration::ZERO },
+            attempt: None,
+            stop: self.interrupt.clone(),
+        };
+        let received = self.queues.receive(self.queue, &request).await;
+        self.is_working.store(received.is_ok(), Relaxed);
+        let received = received.map_err(|error| BrokerError::Unavailable(error.to_string()))?;
+        Ok(received.into_iter().map(pulled).collect())
     }
 
     fn handle(&self, receipt: &str) -> Result<ReceiptHandle, BrokerError> {
@@ -78,18 +99,20 @@ impl<Q: Consume> Broker for LocalBroker<Q> {
     async fn pull(&self, max: usize) -> Result<Vec<Pulled>, BrokerError> {
         let waiting = self.waiting.try_acquire();
         let may_wait = waiting.is_ok() && self.is_working.load(Relaxed);
-        let request = ReceiveRequest {
-            max,
-            capacity: Some(self.limits.max_in_flight),
-            visibility: self.limits.visibility,
-            wait: if may_wait { WAIT } else { Duration::ZERO },
-            attempt: None,
-            stop: self.interrupt.clone(),
-        };
-        let received = self.queues.receive(self.queue, &request).await;
-        self.is_working.store(received.is_ok(), Relaxed);
-        let received = received.map_err(|error| BrokerError::Unavailable(error.to_string()))?;
-        Ok(received.into_iter().map(pulled).collect())
+        self.receive(max, may_wait, Vec::new()).await
+    }
+
+    fn can_skip_tenants(&self) -> bool {
+        true
+    }
+
+    async fn pull_except(
+        &self,
+        max: usize,
+        tenants: &[String],
+    ) -> Result<Vec<Pulled>, BrokerError> {
+        let skipped = tenants.iter().map(|name| TenantId::named(name)).collect();
+        self.receive(max, false, skipped).await
     }
 
     async fn hide(&self, receipt: &str, hidden: Duration) -> Result<(), BrokerError> {

@@ -56,11 +56,17 @@ pub fn set_paused(
             )));
         }
         let store = parking.backlog_store();
-        let mut settings = BacklogSettings::read(&*store).await.map_err(failed)?;
-        settings
-            .set_paused(&*store, name, is_paused, wall_ms())
-            .await
-            .map_err(failed)?;
+        if is_paused {
+            BacklogSettings::pause_as_operator(&*store, name, wall_ms())
+                .await
+                .map_err(failed)?;
+        } else {
+            let mut settings = BacklogSettings::read(&*store).await.map_err(failed)?;
+            settings
+                .set_paused(&*store, name, is_paused, wall_ms())
+                .await
+                .map_err(failed)?;
+        }
         Ok(format!("{name}  {state}\n").into_bytes())
     })?;
     out.write_all(&result).map_err(failed)

@@ -77,7 +77,7 @@ pub(super) fn build(
         name,
         at: table,
         section,
-        ..
+        tenant,
     }: &DeclaredDestination<'_>,
     loader: &mut Loader<'_>,
 ) -> Option<Destination<ConfiguredDestination>> {
@@ -120,6 +120,20 @@ pub(super) fn build(
             let database = database::named(file, named, at("database"), loader);
             destination::postgres((name, section), database, file.retry.attempts(), at, loader)
         }
-        (None, None) => http::read(section, &file.retry, at, loader),
+        (None, None) => {
+            let mut built = http::read(section, &file.retry, at, loader)?;
+            // The API hides these settings of a file's destinations, but shows their responses.
+            if !file.is_api_tenant
+                && (file.api.is_some() || tenant.is_some())
+                && let ConfiguredDestination::Http(http) = &mut built.call
+            {
+                let templates = section
+                    .template
+                    .iter()
+                    .flat_map(|template| template.headers.values().chain(&template.path));
+                http.mask_settings(templates.map(String::as_str));
+            }
+            Some(built)
+        }
     }
 }

@@ -216,7 +216,8 @@ pub struct WorkerTable {
     /// this long. Default `"1m"`.
     #[serde(deserialize_with = "time")]
     pub visibility: Duration,
-    /// The maximum number of events held in memory. Default 100.
+    /// The maximum number of events held in memory, apart from [a reserve](../guides/failures.md#shares-of-the-worker) for other
+    /// tenants. Default 100.
     pub max_in_flight: usize,
     /// The maximum total size of the messages held in memory, which may be exceeded by one message. Each requested
     /// message counts as 1 MiB until it arrives, so values below `"10MiB"` make receive batches smaller. Default

@@ -55,7 +55,7 @@ fn url(
         return Some(Uri::from_static("https://***/"));
     };
     let url = loader.take(at, parse_url(&String::from_utf8_lossy(secret.expose())))?;
-    options.redactor.add_path(&url);
+    options.masker.add_path(url.path());
     Some(url)
 }
 

@@ -1,6 +1,6 @@
 //! Collects problems and resolves secret references while a configuration file is converted to settings.
 
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 use std::hash::{Hash as _, Hasher};
 use std::path::Path;
 
@@ -10,6 +10,7 @@ use hookgate_config::document::{Document, Shape};
 use hookgate_config::problem::{KeyPath, Problem, Problems, Severity};
 use hookgate_config::secret::{AwsSecret, Environment, ProcessEnvironment, SecretRef, SecretValue};
 use hookgate_destinations::http::Secret;
+use hookgate_engine::reshape::script::Script;
 use hookgate_net::proxy::Proxy;
 use hookgate_worker_aws::client::AccessKey;
 use ring::digest::{Context, SHA256};
@@ -43,6 +44,8 @@ pub(super) struct Loader<'a> {
     pub first_error: Option<String>,
     /// A digest of the secret values that were read since this field was last replaced.
     pub fingerprint: Fingerprint,
+    /// Compiled filters that can be used again, by their digests.
+    pub filters: HashMap<u64, Script>,
     problems: Vec<Problem>,
     /// A database is validated once for each section that uses it, so the same problem can be found repeatedly.
     seen_problems: HashSet<Problem>,
@@ -82,6 +85,7 @@ impl<'a> Loader<'a> {
             secrets,
             aws_secrets: SecretCache::default(),
             first_error: None,
+            filters: HashMap::new(),
             fingerprint: Fingerprint::default(),
             problems: Vec::new(),
             seen_problems: HashSet::new(),

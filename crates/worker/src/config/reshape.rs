@@ -30,6 +30,13 @@ pub(super) fn script(
     at: &KeyPath,
     loader: &mut Loader<'_>,
 ) -> Option<Script> {
+    let mut digest = Fingerprint::default();
+    digest.write(source.as_bytes());
+    if step == ReshapeStep::Filter
+        && let Some(filter) = loader.filters.get(&digest.finish())
+    {
+        return Some(filter.clone());
+    }
     let analysis = loader.take(at, validate(source, format))?;
     let program: Arc<dyn Program> = if file.is_api_tenant {
         loader
@@ -38,8 +45,6 @@ pub(super) fn script(
     } else {
         Arc::new(loader.take(at, Template::compile(source, format))?)
     };
-    let mut digest = Fingerprint::default();
-    digest.write(source.as_bytes());
     let script = Script {
         program,
         step,
@@ -144,7 +149,7 @@ fn refetch(
         |key| at.then(key),
         loader,
     )?;
-    api.call.redact_query(path);
+    api.call.mask_settings([path]);
     Some(Refetch {
         path: script(
             file,

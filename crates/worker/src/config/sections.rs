@@ -138,6 +138,12 @@ impl WorkerSections {
         loader
     }
 
+    /// Returns the table and the `url` of each HTTP destination.
+    pub fn destination_urls(&self) -> impl Iterator<Item = (KeyPath, &str)> {
+        let destinations = self.file.all_destinations();
+        destinations.filter_map(|to| Some((to.at, to.section.url.as_deref()?)))
+    }
+
     /// Returns every problem that can be found without reading a secret.
     pub fn validate(&self, sources: &[RoutedSource<'_>]) -> Vec<Problem> {
         let mut loader = self.loader(SecretSource::Skip);

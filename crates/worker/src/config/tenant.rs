@@ -1,8 +1,11 @@
 //! Builds the destinations and routes of a tenant that the management API defines, with the code that builds a file's.
 
+use std::collections::{BTreeSet, HashMap};
+
 use hookgate_config::problem::Problem;
 use hookgate_config::secret::Environment;
 use hookgate_destinations::ConfiguredDestination;
+use hookgate_engine::reshape::script::Script;
 use hookgate_engine::routing::route::RouteIndex;
 use hookgate_engine::routing::{ActiveDestinations, activate};
 
@@ -16,6 +19,25 @@ use super::{destinations, routes};
 pub struct TenantPlan {
     pub(crate) destinations: ActiveDestinations<ConfiguredDestination>,
     pub(crate) routes: RouteIndex,
+}
+
+/// The parts of a tenant that a plan does not build.
+#[derive(Default)]
+pub struct KeptParts {
+    /// The names of the destinations to skip, without the tenant's.
+    pub(crate) skipped: BTreeSet<String>,
+    pub(crate) destinations: ActiveDestinations<ConfiguredDestination>,
+    pub(crate) filters: HashMap<u64, Script>,
+}
+
+impl KeptParts {
+    /// Leaves these destinations out, for a plan that is only validated.
+    pub fn skipping(skipped: BTreeSet<String>) -> Self {
+        Self {
+            skipped,
+            ..Self::default()
+        }
+    }
 }
 
 impl WorkerSections {
@@ -69,13 +91,26 @@ impl WorkerSections {
     /// destinations. If there are `sources`, the problems include those of how they are routed.
     pub fn tenant_plan(
         &self,
-        (name, tenant): (&str, Tenant),
+        (name, mut tenant): (&str, Tenant),
+        kept: KeptParts,
         sources: &[RoutedSource<'_>],
         environment: &dyn Environment,
     ) -> (TenantPlan, Vec<Problem>) {
-        let tenant_file = self.tenant_file(name, tenant);
+        let skipped: Vec<_> = kept
+            .skipped
+            .iter()
+            .filter_map(|name| tenant.destinations.remove_entry(name))
+            .collect();
+        let mut tenant_file = self.tenant_file(name, tenant);
         let mut loader = self.loader(SecretSource::Given(environment));
+        loader.filters = kept.filters;
         let (destinations, declarations) = destinations::read(&tenant_file, &mut loader);
+        let mut destinations = activate(destinations, declarations);
+        destinations.extend(kept.destinations);
+        // The routes also name the skipped destinations.
+        if let Some(tenant) = tenant_file.tenants.get_mut(name) {
+            tenant.destinations.extend(skipped);
+        }
         let routes = routes::read_for_api_tenant(&tenant_file, &self.file, &mut loader);
         let mut problems = loader.into_problems();
         if !sources.is_empty() && self.delivers() {
@@ -84,7 +119,7 @@ impl WorkerSections {
             problems.extend(coverage::check(&tenant_file, &all, sources));
         }
         let plan = TenantPlan {
-            destinations: activate(destinations, declarations),
+            destinations,
             routes: routes::index(&tenant_file, &routes),
         };
         (plan, problems)

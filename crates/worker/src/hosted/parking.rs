@@ -10,6 +10,7 @@ use hookgate_delivery::history::WorkerHistory;
 use hookgate_delivery::parking::ParkingError;
 use hookgate_delivery::parking::backlog::parked::ParkedScope;
 use hookgate_delivery::parking::backlog::settings::BacklogSettings;
+use hookgate_delivery::parking::backlog::store::BacklogStore;
 use hookgate_delivery::parking::command::{
     Command, DetailedReport, KeyFilter, RelatedStores, SkipUnit, scope_of,
 };
@@ -32,6 +33,8 @@ pub struct ParkingHandle(Arc<AnyParking>, Option<Arc<KeptBodies>>);
 pub struct StoredDestination {
     /// The start of the current pause.
     pub paused_since: Option<u64>,
+    /// Whether an operator has asked for that pause.
+    pub is_paused_by_operator: bool,
     /// The number of events in the backlog, without its parked keys.
     pub events: u64,
     /// When the oldest of them moved to the backlog.
@@ -53,6 +56,11 @@ impl ParkingHandle {
     /// Uses the store of a worker in this process.
     pub fn from_worker(worker: &WorkerInstance) -> Self {
         Self(Arc::clone(&worker.work.parking), worker.work.kept_bodies())
+    }
+
+    /// Returns the store itself.
+    pub fn store(&self) -> Arc<dyn BacklogStore> {
+        self.0.backlog_store()
     }
 
     fn related(&self, history: Recorder) -> RelatedStores {
@@ -101,8 +109,10 @@ impl ParkingHandle {
         let totals = overview.totals.iter();
         let matching_totals = totals.filter(|((destination, _), _)| destination == name);
         let events = matching_totals.map(|(_, events)| events).sum();
+        let pause = BacklogSettings::of(&overview)?.pause(name);
         Ok(StoredDestination {
-            paused_since: BacklogSettings::of(&overview)?.pause(name).since,
+            paused_since: pause.since,
+            is_paused_by_operator: pause.by_operator,
             events,
             oldest: match events {
                 0 => None,
@@ -125,6 +135,7 @@ impl ParkingHandle {
             if events > 0 || paused_since.is_some() {
                 let empty = StoredDestination {
                     paused_since,
+                    is_paused_by_operator: settings.pause(name).by_operator,
                     events: 0,
                     oldest: None,
                 };
@@ -144,6 +155,21 @@ impl ParkingHandle {
         let related = self.related(history);
         let scope = scope_of(destination);
         Box::pin(command.page_in(&*self.0, scope, SkipUnit::Item, &related, wall_ms())).await
+    }
+
+    /// Returns whether a tenant has waiting events or a paused destination.
+    pub async fn has_backlog_or_pause(&self, tenant: &str) -> Result<bool, ParkingError> {
+        let overview = self.0.backlog_store().overview().await?;
+        let mut totals = overview.totals.iter();
+        Ok(
+            totals.any(|((_, owner), events)| owner == tenant && *events > 0)
+                || !BacklogSettings::of(&overview)?.paused_of(tenant).is_empty(),
+        )
+    }
+
+    /// Pauses a destination so that its tenant cannot resume it.
+    pub async fn pause_as_operator(&self, name: &str) -> Result<(), ParkingError> {
+        BacklogSettings::pause_as_operator(&*self.0.backlog_store(), name, wall_ms()).await
     }
 
     /// Pauses or resumes a destination. Workers notice that when they next read the store.
@@ -209,6 +235,11 @@ impl ParkingHandle {
 }
 
 impl WorkerInstance {
+    /// Returns an upper bound on the number of destinations of any one event of a tenant.
+    pub fn fan_out(&self, tenant: &str) -> usize {
+        self.work.routing.load().fan_out(tenant)
+    }
+
     /// Pauses or resumes a destination for all workers, and for this one at once. Resuming also closes its circuit breaker.
     pub async fn set_paused(&self, name: &str, is_paused: bool) -> Result<(), ParkingError> {
         let routing = self.work.routing.load_full();

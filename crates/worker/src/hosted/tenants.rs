@@ -1,14 +1,19 @@
 //! Applies the tenants of the management API to a running worker, and removes the stored events of deleted ones.
 
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
 use hookgate_delivery::clock::wall_ms;
 use hookgate_delivery::parking::ParkingError;
 use hookgate_delivery::parking::backlog::settings::BacklogSettings;
-use hookgate_delivery::parking::command::{Command, CommandKind, KeyFilter, RelatedStores};
+use hookgate_delivery::parking::command::RelatedStores;
+use hookgate_delivery::parking::erasure::drop_command;
+use hookgate_engine::notify::erasure::erase_notifications;
 use hookgate_engine::routing::tenant::{TenantMode, TenantRouting};
 use hookgate_engine::work::live_routing::TenantRefresh;
 
 use crate::assembly::instance::WorkerInstance;
-use crate::config::tenant::TenantPlan;
+use crate::config::tenant::{KeptParts, TenantPlan};
 use crate::sample::{SampleResult, send_sample};
 
 impl TenantPlan {
@@ -30,6 +35,25 @@ impl WorkerInstance {
         self.work.routing.refresh.get_or_init(|| refresh);
     }
 
+    /// Returns a tenant's filters and the named destinations, unless one of them is missing or has an error.
+    pub fn kept_parts(&self, tenant: &str, names: &BTreeSet<String>) -> Option<KeptParts> {
+        let routing = self.work.routing.load_full();
+        let running = routing.tenant(tenant)?;
+        let destinations = names.iter().map(|name| {
+            let name = format!("{tenant}/{name}");
+            let active = Arc::clone(running.destinations.get(&name)?);
+            active.declaration.error.is_none().then_some((name, active))
+        });
+        Some(KeptParts {
+            skipped: names.clone(),
+            destinations: destinations.collect::<Option<_>>()?,
+            filters: running
+                .filters()
+                .map(|filter| (filter.digest, filter.clone()))
+                .collect(),
+        })
+    }
+
     /// Replaces a tenant. `version` is the version of the control store in which it last changed.
     pub fn set_tenant(&self, name: &str, plan: TenantPlan, mode: TenantMode, version: u64) {
         let tenant = TenantRouting::new(version, mode, plan.destinations, plan.routes);
@@ -44,7 +68,7 @@ impl WorkerInstance {
     }
 
     /// Drops a deleted tenant's parked events, and ends the pauses of its destinations. Returns whether the parking store
-    /// had nothing left of the tenant. Its backlogs drain by themselves.
+    /// had no events of the tenant left, and then erases its other traces. Its backlogs drain by themselves.
     pub async fn purge_tenant(&self, name: &str) -> Result<bool, ParkingError> {
         let parking = &*self.work.parking;
         let now = wall_ms();
@@ -61,20 +85,16 @@ impl WorkerInstance {
                 .set_paused(&*store, &destination, false, now)
                 .await?;
         }
-        let command = Command {
-            what: CommandKind::Drop,
-            which: KeyFilter {
-                source: Some(format!("{name}/*")),
-                ..KeyFilter::default()
-            },
-            who: "hookgate".into(),
-            reason: "the tenant was deleted".into(),
-            ..Command::default()
-        };
+        let command = drop_command(name);
         let related = RelatedStores {
             kept: self.work.kept_bodies(),
             ..RelatedStores::default()
         };
-        Ok(!command.run_recorded(parking, &related, now).await?.changed && is_drained)
+        let is_empty = !command.run_recorded(parking, &related, now).await?.changed && is_drained;
+        if is_empty {
+            erase_notifications(parking.backlog_store(), name).await?;
+            store.erase_traces(name).await?;
+        }
+        Ok(is_empty)
     }
 }

@@ -289,7 +289,7 @@ impl<D: Deliver, P: Parking> Attempt<D, P> {
             id = event.id,
             key = event.group,
             destination,
-            error,
+            error = hookgate_delivery::history::loggable(error, event),
             "a replayed event was not accepted"
         );
     }

@@ -19,7 +19,13 @@ pub enum TenantsCommand {
     /// Print a tenant's state
     Show(NamedTenant),
     /// Create a tenant
-    Create(NamedTenant),
+    Create {
+        #[command(flatten)]
+        named: NamedTenant,
+        /// Take over the events, history and tokens of the tenant that the configuration file had under this name
+        #[arg(long)]
+        inherit: bool,
+    },
     /// Keep accepting a tenant's events, but stop delivering them
     Pause(NamedTenant),
     /// Respond to a tenant's deliveries with 404, stop delivering its events, and reject its tokens
@@ -100,9 +106,15 @@ impl ApiCommand for TenantsCommand {
                 let body = client.get(&path)?;
                 client.print(&body, out, |out| print::fields("", &body, out))
             }
-            Self::Create(named) => {
+            Self::Create { named, inherit } => {
                 let (client, path) = locate(named)?;
-                let body = create(&client, &path, &json!({}))?;
+                // A gateway of an earlier release rejects the field.
+                let settings = if *inherit {
+                    json!({ "inherit": true })
+                } else {
+                    json!({})
+                };
+                let body = create(&client, &path, &settings)?;
                 client.print(&body, out, |out| print_state(&body, out))
             }
             Self::Pause(named) => set_state(named, "paused", out),

@@ -102,19 +102,14 @@ pub(super) fn gaps(
     Ok(store.gaps(filter.since.unwrap_or(0), filter.until.unwrap_or(u64::MAX))?)
 }
 
-/// Warns if `--since` is earlier than the oldest records.
+/// Warns if a filter's period reaches past the events that are kept.
 pub(super) fn warn_of_retention(
     store: &mut HistoryStore,
     filter: &Filter,
     err: &mut dyn Write,
 ) -> Result<(), AdminClientError> {
-    let start = store.start()?;
-    if filter.since.is_some_and(|since| since < start) {
-        writeln!(
-            err,
-            "warning: events that arrived before {} have been removed from the history",
-            time(start)
-        )?;
+    if let Some(removed) = store.removed_period(filter)? {
+        writeln!(err, "warning: {}", removed.describe(filter))?;
     }
     Ok(())
 }

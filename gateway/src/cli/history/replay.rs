@@ -3,7 +3,9 @@
 use std::io::Write;
 
 use hookgate_control::ControlStore;
-use hookgate_history::{EventSummary, Filter, Gap, HistoryStore, ReplayRequest, State};
+use hookgate_history::{
+    EventSummary, Filter, Gap, HistoryStore, RemovedPeriod, ReplayRequest, State,
+};
 use hookgate_message::escape;
 use hookgate_process::clock::{Clock as _, SystemClock};
 use hookgate_worker::hosted::commands::{operator, parse_note};
@@ -63,6 +65,8 @@ struct Preview {
     /// The events that the routes or an operator have dropped for any destination.
     dropped: u64,
     gaps: Vec<Gap>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    removed: Option<RemovedPeriod>,
     #[serde(skip)]
     arrived_before: u64,
 }
@@ -98,6 +102,7 @@ impl Preview {
         Ok(Self {
             arrived_before,
             gaps: filter::gaps(store, filter)?,
+            removed: store.removed_period(filter)?,
             ..preview
         })
     }

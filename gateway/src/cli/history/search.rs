@@ -107,6 +107,9 @@ impl SearchCommand {
             return Ok(write_json(&page, out)?);
         }
         write_page(&page, out)?;
+        if let Some(removed) = page.removed {
+            writeln!(err, "warning: {}", removed.describe(&self.events.filter()))?;
+        }
         if page.events.is_empty() && !self.events.field.is_empty() {
             writeln!(
                 err,

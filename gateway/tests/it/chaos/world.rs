@@ -330,7 +330,7 @@ pub fn source(telemetry: &Telemetry, name: &str, in_flight: InFlightPolicy) -> A
     Arc::new(Source {
         quota: Arc::default(),
         metrics: telemetry.source(&tenant, &name),
-        tenant_version: None,
+        tenant_version: 0.into(),
         tenant,
         name,
         state: Ok(ReadySource {

@@ -150,8 +150,22 @@ impl Redact {
         } else if is_container(value) && serde_json::from_str::<&RawValue>(value).is_ok() {
             Ok(Some(self.json(value)?).filter(|new| new != value))
         } else {
-            Ok(None)
+            // In truncated or otherwise invalid JSON, the end of a field's value is unknown.
+            Ok(
+                (is_container(value) && self.is_mentioned(value))
+                    .then(|| self.replacement().into()),
+            )
         }
+    }
+
+    /// Returns whether `text` has one of the fields' names in quotes.
+    fn is_mentioned(&self, text: &str) -> bool {
+        let text = text.to_lowercase().replace('\'', "\"");
+        let mut names = self.fields.iter().filter_map(|field| match field {
+            Field::Name(name) => name.0.as_ref(),
+            Field::Pointer(segments) => segments.iter().rev().find_map(|name| name.0.as_ref()),
+        });
+        names.any(|name| text.contains(&format!("\"{name}\"")))
     }
 }
 

@@ -2,6 +2,7 @@
 
 use super::isolation::send_distinct;
 use super::*;
+use crate::tmpfs::Tmpfs;
 
 async fn statuses(gateway: &Gateway, tenant: &str, ids: &[&str]) -> Vec<u16> {
     send_distinct(gateway, tenant, ids.iter().map(|id| (*id).to_owned())).await
@@ -107,4 +108,47 @@ async fn a_deep_queue_rejects_the_tenant_that_filled_it_and_accepts_the_others()
     .await;
     assert_eq!(statuses(&gateway, "beta", &["a", "b"]).await, [202; 2]);
     assert_eq!(statuses(&gateway, "acme", &["z", "a0"]).await, [429, 200]);
+}
+
+#[tokio::test]
+async fn max_stored_rejects_only_that_tenants_new_events_until_its_backlog_drains() {
+    let application = Application::start().await;
+    let site = SingleSite::new(&format!(
+        "[limits]\nmax_stored = '100B'\n{}{}",
+        application.tenant("acme", ""),
+        application.tenant("beta", "")
+    ));
+    let gateway = site.serve().await;
+    site.run("destinations pause acme/app", 0).await;
+    assert_eq!(statuses(&gateway, "acme", &["a"]).await, [202]);
+    site.logs("a tenant is near a limit").await;
+    assert_eq!(statuses(&gateway, "acme", &["b", "a"]).await, [429, 200]);
+    assert_eq!(statuses(&gateway, "beta", &["b"]).await, [202]);
+    site.expect("rejects list", 0, "`limits.max_stored`").await;
+    site.run("destinations resume acme/app", 0).await;
+    until("the limit is lifted", async || {
+        statuses(&gateway, "acme", &["b"]).await == [202]
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_filling_disk_rejects_its_largest_user_while_the_others_have_room() {
+    let application = Application::start().await;
+    let site = SingleSite::new(&(application.tenant("acme", "") + &application.tenant("beta", "")));
+    let Some(_disk) = Tmpfs::mount(site.path().join("parking"), 8 << 10).await else {
+        return eprintln!("a filling disk is not tested, since mounting is not permitted");
+    };
+    let gateway = site.serve().await;
+    site.run("destinations pause acme/app", 0).await;
+    let note = "x".repeat(200_000);
+    let mut status = 202;
+    for id in 0..35 {
+        let order = setup::order("acme/orders", SECRET, &id.to_string(), "a", &note);
+        status = status.max(gateway.status_of(&order).await);
+    }
+    assert_eq!(status, 429);
+    gateway.until_dequeued().await;
+    send(&gateway, "beta", "b1").await;
+    application.receives(&["beta b1"]).await;
 }

@@ -392,6 +392,7 @@ impl KeyBacklog {
                 (position.to_owned(), new.entry.added_at.min(now), 0);
         }
         record.events += 1;
+        record.usage.add(&new.entry.event, size);
         record.last = record.last.max(position.to_owned());
         record.largest = record.largest.max(size);
         let previous = std::mem::replace(&mut record.route, new.entry.route.summary());

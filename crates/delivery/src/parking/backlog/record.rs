@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::route_check::RouteCheck;
 use crate::clock::{milliseconds, wall_ms};
 use crate::event::Event;
+use crate::parking::usage::KeyUsage;
 use crate::parking::{FailureRecord, ParkingError, checksum, damaged, lease_duration};
 
 /// The maximum length of [`KeyRecord::earlier_routes`], which bounds the size of a record.
@@ -200,6 +201,9 @@ pub struct KeyRecord {
     pub state: BacklogState,
     /// The number of entries.
     pub events: u64,
+    /// The entries that count against the tenant's limits. Earlier releases reset this when they write the record.
+    #[serde(default, skip_serializing_if = "KeyUsage::is_empty")]
+    pub usage: KeyUsage,
     /// The position of the first entry.
     pub first: String,
     /// No entry has a higher position than this.

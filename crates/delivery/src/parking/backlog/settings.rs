@@ -27,6 +27,9 @@ pub struct PauseRecord {
     pub since: Option<u64>,
     /// The total length of the pauses that have ended.
     pub(crate) ended: u64,
+    /// Whether an operator has asked for the current pause, so that the tenant cannot end it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub by_operator: bool,
 }
 
 impl PauseRecord {
@@ -119,7 +122,33 @@ impl BacklogSettings {
         let after = PauseRecord {
             since: is_paused.then_some(now),
             ended: before.total(now),
+            by_operator: false,
         };
+        self.put_pause(store, destination, after).await
+    }
+
+    /// Pauses a destination in the store, or takes over its current pause, so that its tenant cannot resume it.
+    pub async fn pause_as_operator(
+        store: &dyn BacklogStore,
+        destination: &str,
+        now: u64,
+    ) -> Result<(), ParkingError> {
+        let mut settings = Self::read(store).await?;
+        let before = settings.pause(destination);
+        let after = PauseRecord {
+            since: before.since.or(Some(now)),
+            by_operator: true,
+            ..before
+        };
+        settings.put_pause(store, destination, after).await
+    }
+
+    async fn put_pause(
+        &mut self,
+        store: &dyn BacklogStore,
+        destination: &str,
+        after: PauseRecord,
+    ) -> Result<(), ParkingError> {
         let name = format!("{PAUSE}{destination}");
         store
             .put_setting(&name, &serde_json::to_string(&after)?)

@@ -9,6 +9,7 @@ use async_trait::async_trait;
 use super::record::{BacklogEntry, BacklogId, KeyRecord, PlacedEntry};
 use crate::parking::ParkingError;
 use crate::parking::store::ParkedStore;
+use crate::parking::usage::UsageByTenant;
 
 /// The backlog of a built-in parking store. It has no public methods.
 #[derive(Clone)]
@@ -137,6 +138,12 @@ pub trait BacklogStore: ParkedStore {
 
     /// Reads the settings and the sizes of all backlogs.
     async fn overview(&self) -> Result<StoreOverview, ParkingError>;
+
+    /// Sums [`KeyRecord::usage`] over all records. The result need not be a snapshot.
+    async fn usage(&self) -> Result<UsageByTenant, ParkingError>;
+
+    /// Erases a tenant whose events have been removed from the audit records, and from the free space of a file.
+    async fn erase_traces(&self, tenant: &str) -> Result<(), ParkingError>;
 
     /// Adds or replaces a setting.
     async fn put_setting(&self, name: &str, value: &str) -> Result<(), ParkingError>;

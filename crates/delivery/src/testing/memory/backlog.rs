@@ -11,6 +11,8 @@ use crate::parking::backlog::settings::ENABLED_BY_DEFAULT;
 use crate::parking::backlog::store::{
     BacklogStore, BacklogWrite, KeyChange, KeyLookup, StoreOverview, placed_entry, result_per_write,
 };
+use crate::parking::erasure::AuditEraser;
+use crate::parking::usage::{KeyUsage, UsageByTenant};
 
 impl Contents {
     fn records_of(&self, key: &str) -> Vec<KeyRecord> {
@@ -80,7 +82,13 @@ impl Contents {
         let record = self.records.get(id);
         let entries = &self.entries[id];
         let waiting = self.records.values().filter(|record| record.is_waiting());
+        let mut usage = KeyUsage::default();
+        for placed in entries.values() {
+            usage.add(&placed.entry.event, placed.size);
+        }
         record.map_or(0, |record| record.events) == entries.len() as u64
+            && record
+                .is_none_or(|record| record.usage.events < usage.events || record.usage == usage)
             && record.map(|record| &record.first) == entries.keys().next()
             && record.map(|record| &record.last) >= entries.keys().next_back()
             && waiting.map(|record| record.events).sum::<u64>() == self.totals.values().sum::<u64>()
@@ -179,6 +187,30 @@ impl BacklogStore for MemoryParking {
             }
         })
         .await
+    }
+
+    async fn usage(&self) -> Result<UsageByTenant, ParkingError> {
+        self.call(|contents| {
+            let mut usage = UsageByTenant::default();
+            for record in contents.records.values() {
+                usage.add(&record.route.tenant, record.usage, record.is_waiting());
+            }
+            usage
+        })
+        .await
+    }
+
+    async fn erase_traces(&self, tenant: &str) -> Result<(), ParkingError> {
+        let mut eraser = AuditEraser::new(tenant);
+        self.call(|contents| {
+            for audit in contents.audit.iter_mut().rev() {
+                if let Some(erased) = eraser.erase(&serde_json::to_vec(audit)?) {
+                    *audit = serde_json::from_str(&erased)?;
+                }
+            }
+            Ok(())
+        })
+        .await?
     }
 
     async fn put_setting(&self, name: &str, value: &str) -> Result<(), ParkingError> {

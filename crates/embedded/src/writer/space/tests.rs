@@ -16,6 +16,19 @@ use crate::tests::NOON;
 use crate::tests::{acceptance, open};
 use crate::{Embedded, WriteOperation};
 
+async fn receive_all(embedded: &Embedded) -> Vec<ReceivedMessage> {
+    let request = ReceiveRequest {
+        max: 100,
+        capacity: None,
+        skipped: Vec::new(),
+        visibility: Duration::from_secs(30),
+        wait: Duration::ZERO,
+        attempt: None,
+        stop: CancellationToken::new(),
+    };
+    embedded.receive(QueueId::Events, &request).await.unwrap()
+}
+
 /// Accepts and receives 20 MB of messages, and deletes all but every twentieth. Returns those.
 async fn mostly_consumed(embedded: &Embedded) -> Vec<ReceivedMessage> {
     for n in 0..100 {
@@ -25,15 +38,7 @@ async fn mostly_consumed(embedded: &Embedded) -> Vec<ReceivedMessage> {
             .await
             .unwrap();
     }
-    let request = ReceiveRequest {
-        max: 100,
-        capacity: None,
-        visibility: Duration::from_secs(30),
-        wait: Duration::ZERO,
-        attempt: None,
-        stop: CancellationToken::new(),
-    };
-    let received = embedded.receive(QueueId::Events, &request).await.unwrap();
+    let received = receive_all(embedded).await;
     let (kept, deleted): (Vec<_>, Vec<_>) = received
         .into_iter()
         .partition(|message| message.stored.sequence % 20 == 0);
@@ -129,4 +134,27 @@ async fn a_damaged_segment_does_not_keep_the_others_from_being_freed() {
     clean_up(&embedded, &kept, || !second.exists()).await;
     assert!(first.exists());
     assert_eq!(embedded.storage_figures().1, 1);
+}
+
+#[tokio::test]
+async fn a_deleted_message_is_erased_from_a_segment_that_is_mostly_in_use() {
+    let directory = tempfile::tempdir().unwrap();
+    let embedded = open(directory.path(), &ManualClock::at(NOON)).unwrap();
+    for (id, body) in [("a", "private"), ("b", &"x".repeat(9000))] {
+        embedded.accept(acceptance(id, body, NOON)).await.unwrap();
+    }
+    let received = receive_all(&embedded).await;
+    embedded
+        .delete(QueueId::Events, vec![received[0].handle])
+        .await
+        .unwrap();
+    let is_erased = || {
+        let files = directory.path().join("segments").read_dir().unwrap();
+        let mut contents = files.flatten().flat_map(|file| std::fs::read(file.path()));
+        !contents.any(|bytes| String::from_utf8_lossy(&bytes).contains("private"))
+    };
+    assert!(!is_erased());
+    embedded.erase_deleted().await.unwrap();
+    clean_up(&embedded, &received[1..], is_erased).await;
+    assert_eq!(embedded.bytes_by_tenant().values().sum::<u64>() / 9000, 1);
 }

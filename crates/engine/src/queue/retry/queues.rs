@@ -1,9 +1,11 @@
-//! Shares the capacity for retries between the destinations, so that a retry at one that is down or paused does not hold
-//! back the retries at others.
+//! Shares the capacity for retries between tenants and their destinations, so that a retry at one that is down or paused does
+//! not hold back the retries at others.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use hookgate_delivery::parking::backlog::record::BacklogId;
+
+use crate::work::fair_budget::EqualShares;
 
 /// The keys of one destination that are marked for retry.
 #[derive(Default)]
@@ -14,12 +16,18 @@ struct DestinationKeys {
 
 /// The keys that are marked for retry, by destination.
 #[derive(Default)]
-pub(super) struct RetryQueues(BTreeMap<String, DestinationKeys>);
+pub(super) struct RetryQueues {
+    destinations: BTreeMap<String, DestinationKeys>,
+    shares: EqualShares,
+}
 
 impl RetryQueues {
     /// Adds a key, unless it is already waiting or running.
     pub fn push(&mut self, id: BacklogId) {
-        let keys = self.0.entry(id.destination).or_default();
+        if !self.destinations.contains_key(&id.destination) {
+            self.shares.add(&id.destination);
+        }
+        let keys = self.destinations.entry(id.destination).or_default();
         if !keys.running.contains(&id.key) {
             keys.waiting.insert(id.key);
         }
@@ -28,11 +36,10 @@ impl RetryQueues {
     /// Returns the first waiting key of a destination that uses less than its share of `capacity`, and marks it as
     /// running. Each destination's share is at least one key.
     pub fn pop(&mut self, capacity: usize) -> Option<BacklogId> {
-        let share = (capacity / self.0.len().max(1)).max(1);
         let mut free = self
-            .0
+            .destinations
             .iter_mut()
-            .filter(|(_, keys)| keys.running.len() < share);
+            .filter(|(name, keys)| keys.running.len() < self.shares.share(name, capacity));
         free.find_map(|(destination, keys)| {
             let key = keys.waiting.pop_first()?;
             keys.running.insert(key.clone());
@@ -44,10 +51,11 @@ impl RetryQueues {
     }
 
     pub fn finish(&mut self, id: &BacklogId) {
-        if let Some(keys) = self.0.get_mut(&id.destination) {
+        if let Some(keys) = self.destinations.get_mut(&id.destination) {
             keys.running.remove(&id.key);
             if keys.running.is_empty() && keys.waiting.is_empty() {
-                self.0.remove(&id.destination);
+                self.destinations.remove(&id.destination);
+                self.shares.remove(&id.destination);
             }
         }
     }

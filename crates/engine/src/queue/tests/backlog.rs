@@ -2,6 +2,7 @@
 
 mod damage;
 mod routes;
+mod shares;
 mod unmatched;
 
 use hookgate_delivery::clock::wall_ms;

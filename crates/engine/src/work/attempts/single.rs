@@ -6,7 +6,7 @@ use std::time::Duration;
 use hookgate_delivery::breaker::ProbeOrder;
 use hookgate_delivery::broker::RETRY_DELAY;
 use hookgate_delivery::clock::wall_ms;
-use hookgate_delivery::destination::{Deliver, TemplatedHead, Turn, report};
+use hookgate_delivery::destination::{Deliver, Turn, report};
 use hookgate_delivery::failpoint;
 use hookgate_delivery::outcome::{FailedAttempt, Failure, ResponseCapture};
 use hookgate_delivery::parking::Parking;
@@ -83,7 +83,9 @@ impl<'a, D: Deliver, P: Parking> AttemptSeries<'a, D, P> {
                 let Processor {
                     large, telemetry, ..
                 } = self.work;
-                Ok((turn, large.fetch(self.message, share, telemetry).await?))
+                let event = (self.event.tenant, self.message);
+                let fetched = large.fetch(event, (self.name, self.active), share, telemetry);
+                Ok((turn, fetched.await?))
             });
             match self
                 .wait_for(turn, waiting, has_failed, error, lease)
@@ -127,15 +129,13 @@ impl<'a, D: Deliver, P: Parking> AttemptSeries<'a, D, P> {
         let Self { name, active, .. } = *self;
         let breaker = &self.destination.breaker;
         let ((permit, _slot), fetched) = self.next_turn(delay, has_failed, error, lease).await?;
-        let resolved = fetched.as_ref().map(|fetched| {
-            Received::read(&fetched.message).map(|event| Box::new((event, InputCache::default())))
-        });
+        let resolved = fetched.as_ref().map(FetchedMessage::read);
         let resolved = resolved
             .transpose()
             .map_err(|error| self.failure(error.to_string()))?;
         let (event, cache) = resolved
             .as_deref()
-            .map_or((self.event, self.cache), |(event, cache)| (event, cache));
+            .map_or((self.event, self.cache), |(event, cache)| (event, *cache));
         let mut items = Ok(Items::Original);
         if active.declaration.reshaper.is_some() || !self.filters.is_empty() {
             let waiting = Waiting {
@@ -191,7 +191,7 @@ impl<'a, D: Deliver, P: Parking> AttemptSeries<'a, D, P> {
                 }
             }
             Ok(_) => {
-                let head = TemplatedHead::default();
+                let head = cache.head();
                 self.destination.send(event, &head, &mut response).await
             }
         };

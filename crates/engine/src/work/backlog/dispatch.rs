@@ -1,8 +1,8 @@
 //! Passes an event to all of its destinations concurrently. Each of them receives the event, or gets an entry in its
 //! backlog.
 
+use std::pin::pin;
 use std::sync::Arc;
-use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
@@ -19,7 +19,7 @@ use hookgate_delivery::parking::backlog::store::KeyLookup;
 use hookgate_delivery::parking::command::Change;
 use hookgate_delivery::parking::unrouted::NO_ROUTE;
 use hookgate_delivery::parking::{FailureRecord, Parking, ParkingError};
-use hookgate_message::{Message, Received};
+use hookgate_message::Received;
 use tokio::sync::Mutex;
 use tokio::time::timeout;
 use tokio_util::task::AbortOnDropHandle;
@@ -28,12 +28,13 @@ use super::BacklogWorker;
 use super::entry::RoutedEvent;
 use super::patience::{MovableLease, Patience, PendingMessages};
 use super::route_rules::RouteRules;
-use crate::reshape::input::InputCache;
 use crate::routing::changes::without;
 use crate::routing::filter::FilterResult;
 use crate::routing::{ActiveDestination, Routing};
 use crate::work::attempts::{AttemptResult, Origin, Selection, Undelivered};
+use crate::work::fair_budget::{Demand, Grant};
 use crate::work::report::{done_label, report_parked, unattempted};
+use crate::work::shared_message::SharedMessage;
 use crate::work::{WorkError, WorkLease};
 
 /// What happens at the destinations at which an event's key has no backlog yet.
@@ -130,7 +131,7 @@ struct Dispatch<'a, D, P, H> {
     worker: &'a BacklogWorker<D, P>,
     routing: &'a Routing<D>,
     event: &'a Event,
-    message: &'a Arc<(Message, InputCache)>,
+    message: &'a Arc<SharedMessage>,
     received: &'a Received<'a>,
     routed: &'a FilterResult<'a>,
     records: &'a [KeyRecord],
@@ -149,9 +150,9 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
         mode: &DispatchMode,
         lease: &Arc<H>,
     ) -> Result<Result<DispatchProgress, FailureRecord>, WorkError> {
-        let message = Arc::new((event.whole(), InputCache::default()));
+        let message = self.runtime.messages.share(event);
         let routing = self.work.routing.load_full();
-        let received = match Received::read_unresolved(&message.0) {
+        let received = match message.read() {
             Ok(received) => received,
             Err(error) => return Ok(Err(unattempted(error.to_string()))),
         };
@@ -165,7 +166,7 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
                     .collect(),
                 ..FilterResult::default()
             }),
-            _ => routing.filter(&received, (!event.is_large()).then_some(&message.1)),
+            _ => routing.filter(&received, (!event.is_large()).then_some(&message.cache)),
         };
         let Some(routed) = result else {
             return Ok(Err(unattempted(NO_ROUTE.into())));
@@ -242,6 +243,33 @@ impl<D: Deliver, P: Parking, H: WorkLease + Send + 'static> Dispatch<'_, D, P, A
             || breaker.throttle.awaits_probe_of(self.received.tenant)
     }
 
+    /// Waits for the slot and the memory of an attempt, so that it can always continue after its message has made room for
+    /// others. Returns `None` if the event is to wait in the backlog instead.
+    async fn reserve(
+        &self,
+        target: &Target<'_>,
+        active: &ActiveDestination<D>,
+        patience: &mut Patience<'_, D>,
+    ) -> Option<Grant> {
+        let demand = Demand {
+            own: active.unshared_bytes(self.received.body.len()),
+            shared: Some((Arc::as_ptr(self.message).addr(), self.message.size())),
+        };
+        let budget = &self.worker.runtime.attempting;
+        let mut grant = pin!(budget.acquire(self.received.tenant, target.destination, demand));
+        loop {
+            if let Ok(grant) = timeout(patience.check_interval(), &mut grant).await {
+                return Some(grant);
+            }
+            if self.routing.has_several_destinations()
+                && patience.has_ended()
+                && self.lease.lasts().await
+            {
+                return None;
+            }
+        }
+    }
+
     /// Attempts the event until it is delivered or must move. Returns the reason if it has yet to be added.
     async fn attempt(
         &self,
@@ -255,13 +283,16 @@ impl<D: Deliver, P: Parking, H: WorkLease + Send + 'static> Dispatch<'_, D, P, A
             Arc::clone(self.lease),
             runtime.load.is_crowded(),
         ));
-        let mut attempts = self.attempts(target.destination, origin, Arc::clone(&lease));
         let mut patience = Patience::new(
             active,
             &runtime.load,
             pending,
             self.received.context.received_at,
         );
+        let Some(grant) = self.reserve(target, active, &mut patience).await else {
+            return Ok(Some(AddReason::Waiting(Duration::ZERO, None)));
+        };
+        let mut attempts = self.attempts(target.destination, origin, Arc::clone(&lease), grant);
         let breaker = &active.destination.breaker;
         let tenant = self.received.tenant;
         let result = loop {
@@ -287,9 +318,7 @@ impl<D: Deliver, P: Parking, H: WorkLease + Send + 'static> Dispatch<'_, D, P, A
             if let Some(result) = (&mut attempts).now_or_never() {
                 break result;
             }
-            if runtime.detached_bytes.load(Relaxed) < runtime.limits.max_bytes {
-                return Box::pin(self.detach(target, attempts)).await.map(|()| None);
-            }
+            return Box::pin(self.detach(target, attempts)).await.map(|()| None);
         };
         drop(patience);
         match result {
@@ -312,6 +341,7 @@ impl<D: Deliver, P: Parking, H: WorkLease + Send + 'static> Dispatch<'_, D, P, A
         name: &str,
         origin: Origin,
         lease: Arc<MovableLease<H>>,
+        grant: Grant,
     ) -> BoxFuture<'static, AttemptResult> {
         let work = Arc::clone(&self.worker.work);
         let message = Arc::clone(self.message);
@@ -319,13 +349,14 @@ impl<D: Deliver, P: Parking, H: WorkLease + Send + 'static> Dispatch<'_, D, P, A
         let name = name.to_owned();
         let version = self.routing.version;
         Box::pin(async move {
-            let received = Received::read_unresolved(&message.0);
+            let _grant = grant;
+            let received = message.read();
             let received =
                 received.map_err(|error| Undelivered::Failed(unattempted(error.to_string())))?;
             let selection = Selection {
                 name: &name,
-                message: &message.0,
-                cache: &message.1,
+                message: &message.message,
+                cache: &message.cache,
                 has_passed,
                 version,
                 history: None,
@@ -345,6 +376,7 @@ impl<D: Deliver, P: Parking, H: WorkLease + Send + 'static> Dispatch<'_, D, P, A
         match added {
             Ok((key, mut new)) if key.is_leased() => {
                 let size = new.entry.encode()?.len();
+                new.entry.event.body = String::new();
                 let position = new.position;
                 self.worker.adopt(
                     key,
@@ -359,8 +391,9 @@ impl<D: Deliver, P: Parking, H: WorkLease + Send + 'static> Dispatch<'_, D, P, A
             }
             // Without the lease, only the message keeps the key's next event from starting during the attempt.
             added => {
+                let added = added.map(drop);
                 let _ = attempt.await;
-                added.map(drop)
+                added
             }
         }
     }
@@ -396,6 +429,13 @@ impl<D: Deliver, P: Parking, H: WorkLease + Send + 'static> Dispatch<'_, D, P, A
     ) -> Result<(KeyBacklog, NewEntry), WorkError> {
         let BacklogWorker { work, runtime } = self.worker;
         let event = work.store().keep_body(self.event, &**self.lease).await?;
+        // The entry copies the body, so it is built only when it can be written.
+        let mut progress = self.progress.lock().await;
+        let demand = Demand::unshared(event.size());
+        let _memory = runtime
+            .writing
+            .acquire(self.received.tenant, "", demand)
+            .await;
         let routed = RoutedEvent {
             routing: self.routing,
             received: self.received,
@@ -419,7 +459,6 @@ impl<D: Deliver, P: Parking, H: WorkLease + Send + 'static> Dispatch<'_, D, P, A
             self.audit_retry().await?;
         }
 
-        let mut progress = self.progress.lock().await;
         let mut done = progress.done.clone();
         done.push(target.destination.to_owned());
         let mut result = key.add(&mut new, Some(&done)).await;

@@ -1,6 +1,5 @@
 //! Delivers the entries of one key at one destination, in order.
 
-use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use hookgate_delivery::broker::RETRY_DELAY;
@@ -17,7 +16,7 @@ use tokio_util::task::AbortOnDropHandle;
 use super::BacklogWorker;
 use super::clearance::{Clearance, Way};
 use super::lease::EntryLease;
-use super::scheduler::DrainReason;
+use super::scheduler::{DestinationDrain, DrainReason};
 use super::settle::EntryResult;
 use super::turn::EntryTurn;
 use crate::work::WorkLease as _;
@@ -32,6 +31,9 @@ const LEASED_DELAY: Duration = Duration::from_millis(100);
 
 /// The number of interruptions after which an entry is not attempted together with other such entries.
 const SUSPECT_THRESHOLD: u32 = 2;
+
+/// By how many bytes an entry that is added during a key's turn may exceed the key's reserved memory.
+const MAX_GROWTH: usize = 16 << 10;
 
 impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
     /// Delivers a key's entries until one fails, none is left, or other keys are to have their turn.
@@ -70,9 +72,12 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
             DrainReason::Due(drain) => {
                 let is_suspect =
                     record.interrupted + u32::from(record.lease.is_some()) >= SUSPECT_THRESHOLD;
+                let unshared = (self.work.routing.load().get(&record.id.destination))
+                    .map_or(0, |active| active.unshared_bytes(record.largest));
                 let reserved = self.work.stop.run_until_cancelled(drain.reserve(
                     &self.runtime,
-                    record.largest,
+                    record,
+                    record.largest + unshared,
                     is_suspect,
                 ));
                 let Some(reserved) = reserved.await else {
@@ -95,14 +100,18 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
         let state = reason.state();
         let started = Instant::now();
         let own_rate = RateSchedule::default();
+        let max_size = key.record().map_or(0, |record| record.largest) + MAX_GROWTH;
         let mut next = key.first().await?;
-        while let Some(entry) = next {
+        while let Some(mut entry) = next {
+            let shared = self.runtime.messages.share(&entry.entry.event);
+            entry.entry.event.body = String::new();
             if !(clearance.as_ref()).is_some_and(|clearance| clearance.reaches(&entry.position)) {
                 clearance = self.clearance(key).await?;
             }
             let record = key
                 .record()
-                .filter(|record| record.first == entry.position && record.state == state);
+                .filter(|record| record.first == entry.position && record.state == state)
+                .filter(|record| record.largest <= max_size || !record.is_waiting());
             let Some(record) = record.cloned() else {
                 return self.release_key(key, &entry, Release::Unchanged).await;
             };
@@ -114,6 +123,7 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
                 worker: self,
                 record: &record,
                 entry: &entry,
+                shared: &shared,
                 lease: &lease,
                 clearance: clearance.as_ref(),
                 reason,
@@ -134,14 +144,8 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
             };
             let mut continues = !work.stop.is_cancelled();
             if let DrainReason::Due(drain) = reason {
-                continues &= started.elapsed() < TIME_SLICE || !drain.is_saturated();
-                if matches!(result, EntryResult::Removed(RemovalReason::Delivered))
-                    && let Some(active) = work.routing.load().get(&record.id.destination)
-                {
-                    active
-                        .load
-                        .drained(started_at.elapsed(), drain.is_saturated());
-                }
+                continues &= started.elapsed() < TIME_SLICE || !drain.is_crowded(&self.runtime);
+                self.record_latency(&record, &result, started_at, drain);
             }
             if is_unleased && matches!(result, EntryResult::Kept(_)) {
                 if let Some(delay) = self.postponement(&record, reason) {
@@ -165,6 +169,23 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
             }
         }
         Ok(())
+    }
+
+    /// Lets a quick delivery end the time for which its destination counts as slow.
+    fn record_latency(
+        &self,
+        record: &KeyRecord,
+        result: &EntryResult,
+        started_at: Instant,
+        drain: &DestinationDrain,
+    ) {
+        if matches!(result, EntryResult::Removed(RemovalReason::Delivered))
+            && let Some(active) = self.work.routing.load().get(&record.id.destination)
+        {
+            active
+                .load
+                .drained(started_at.elapsed(), drain.is_saturated());
+        }
     }
 
     /// Returns how long to postpone a key whose tenant is rate-limited, so that the keys of other tenants are reached.
@@ -208,7 +229,7 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
         Ok(())
     }
 
-    /// Takes over an attempt that has outlasted its message, and stores its result. `key` is leased.
+    /// Takes over an attempt that has outlasted its message, and stores its result. `key` is leased, and `entry` has no body.
     pub(super) fn adopt(
         &self,
         mut key: KeyBacklog,
@@ -217,7 +238,6 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
     ) {
         let worker = self.clone();
         let running = self.register(key.id());
-        self.runtime.detached_bytes.fetch_add(entry.size, Relaxed);
         self.runtime.spawn(async move {
             let BacklogWorker { work, runtime } = &worker;
             let lease = EntryLease::new(&mut key, &entry, BacklogState::Waiting, work);
@@ -230,7 +250,6 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
                 .unwrap_or(Err(Undelivered::Cancelled));
             // A failure has been logged. The entry is then sent again.
             let _ = worker.settle(&mut key, &entry, result.into(), None).await;
-            runtime.detached_bytes.fetch_sub(entry.size, Relaxed);
             drop(running);
         });
     }

@@ -1,11 +1,11 @@
 //! Finds the due keys of each destination that has a backlog, and limits how many of them are in progress.
 //!
-//! The destinations share the limits equally, and each may always work on one key. A destination that never answers
-//! therefore cannot keep another from draining.
+//! The tenants share the limits equally, and so do the destinations of each. A destination may always work on one key, so one
+//! that never answers cannot keep another from draining.
 
 use std::collections::{HashMap, VecDeque};
+use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::{Relaxed, SeqCst};
-use std::sync::atomic::{AtomicBool, AtomicUsize};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -13,17 +13,18 @@ use hookgate_delivery::broker::RETRY_DELAY;
 use hookgate_delivery::clock::wall_ms;
 use hookgate_delivery::destination::Deliver;
 use hookgate_delivery::destination::pace::Pace;
-use hookgate_delivery::parking::backlog::record::{BacklogId, BacklogState};
+use hookgate_delivery::parking::backlog::record::{BacklogId, BacklogState, KeyRecord};
 use hookgate_delivery::parking::{Parking, ParkingError};
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::{BacklogRuntime, BacklogWorker};
 use crate::work::LOG_TARGET;
+use crate::work::fair_budget::{Demand, EqualShares, Grant};
 use crate::work::rate::RateSchedule;
 
 /// The number of keys in progress for all destinations together, as a multiple of `max_in_flight`.
-const KEYS_PER_SLOT: usize = 4;
+pub(super) const KEYS_PER_SLOT: usize = 4;
 
 /// The number of keys in progress for one destination, as a multiple of its `max_concurrent`. The additional keys keep
 /// the destination busy while others wait for the store.
@@ -67,9 +68,6 @@ pub(crate) struct DestinationDrain {
     /// Whether due keys are waiting for a place.
     is_saturated: AtomicBool,
     changed: Notify,
-    /// The memory reserved for entries, in bytes.
-    bytes: AtomicUsize,
-    bytes_freed: Notify,
     /// Held while an entry is attempted that may crash the worker.
     suspect: tokio::sync::Mutex<()>,
 }
@@ -79,8 +77,7 @@ pub(super) struct RunningKey(Arc<DestinationDrain>, String);
 
 /// The resources of one key in progress.
 pub(super) struct Reservation<'a> {
-    drain: &'a DestinationDrain,
-    bytes: usize,
+    _memory: Grant,
     _suspect: Option<tokio::sync::MutexGuard<'a, ()>>,
 }
 
@@ -88,11 +85,11 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-impl BacklogRuntime {
-    /// Returns one destination's share of a limit.
-    fn share(&self, limit: usize) -> usize {
-        limit / lock(&self.drains).len().max(1)
-    }
+/// The destinations whose backlogs are being drained.
+#[derive(Default)]
+pub(super) struct Drains {
+    by_name: HashMap<String, Arc<DestinationDrain>>,
+    shares: EqualShares,
 }
 
 impl DestinationDrain {
@@ -102,8 +99,7 @@ impl DestinationDrain {
 
     /// Returns whether other due keys may be waiting for a place or for memory.
     pub(super) fn is_crowded(&self, runtime: &BacklogRuntime) -> bool {
-        self.is_saturated()
-            || self.bytes.load(Relaxed) > runtime.share(runtime.limits.max_bytes) / 2
+        self.is_saturated() || runtime.draining.has_waiters()
     }
 
     fn notify(&self) {
@@ -116,10 +112,11 @@ impl DestinationDrain {
         RunningKey(Arc::clone(self), key.to_owned())
     }
 
-    /// Waits until an entry of this size fits in the destination's share of the memory.
+    /// Waits until this many bytes fit in the share of the record's tenant and destination.
     pub(super) async fn reserve(
         &self,
         runtime: &BacklogRuntime,
+        record: &KeyRecord,
         bytes: usize,
         is_suspect: bool,
     ) -> Reservation<'_> {
@@ -128,18 +125,14 @@ impl DestinationDrain {
         } else {
             None
         };
-        loop {
-            let freed = self.bytes_freed.notified();
-            let share = runtime.share(runtime.limits.max_bytes);
-            let add = |used: usize| (used == 0 || used + bytes <= share).then_some(used + bytes);
-            if self.bytes.fetch_update(SeqCst, SeqCst, add).is_ok() {
-                return Reservation {
-                    drain: self,
-                    bytes,
-                    _suspect: suspect,
-                };
-            }
-            freed.await;
+        let memory = runtime.draining.acquire(
+            &record.route.tenant,
+            &record.id.destination,
+            Demand::unshared(bytes),
+        );
+        Reservation {
+            _memory: memory.await,
+            _suspect: suspect,
         }
     }
 }
@@ -155,13 +148,6 @@ impl Drop for RunningKey {
     }
 }
 
-impl Drop for Reservation<'_> {
-    fn drop(&mut self) {
-        self.drain.bytes.fetch_sub(self.bytes, SeqCst);
-        self.drain.bytes_freed.notify_waiters();
-    }
-}
-
 /// The result of a search for due keys.
 struct DueKeys {
     keys: VecDeque<String>,
@@ -174,10 +160,11 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
     /// Calls `use_drain` with a destination's drain, which is started if necessary.
     fn with_drain<T>(&self, name: &str, use_drain: impl FnOnce(&Arc<DestinationDrain>) -> T) -> T {
         let mut drains = lock(&self.runtime.drains);
-        if let Some(drain) = drains.get(name) {
+        if let Some(drain) = drains.by_name.get(name) {
             return use_drain(drain);
         }
-        let drain = drains.entry(name.to_owned()).or_default();
+        drains.shares.add(name);
+        let drain = drains.by_name.entry(name.to_owned()).or_default();
         let worker = self.clone();
         let name = name.to_owned();
         let started = Arc::clone(drain);
@@ -213,11 +200,8 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
             .map_or(limits.max_in_flight, |max| {
                 max.saturating_mul(KEYS_PER_CONNECTION)
             });
-        own.min(
-            self.runtime
-                .share(limits.max_in_flight.saturating_mul(KEYS_PER_SLOT)),
-        )
-        .max(1)
+        let all = limits.max_in_flight.saturating_mul(KEYS_PER_SLOT);
+        own.clamp(1, lock(&self.runtime.drains).shares.share(name, all))
     }
 
     /// Starts a task for each due key of a destination. Ends when the destination has no waiting keys.
@@ -309,8 +293,8 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
     fn end_if_idle(&self, name: &str, drain: &DestinationDrain) -> bool {
         let mut drains = lock(&self.runtime.drains);
         let is_idle = lock(&drain.running).is_empty() && !drain.is_stale.load(SeqCst);
-        if is_idle {
-            drains.remove(name);
+        if is_idle && drains.by_name.remove(name).is_some() {
+            drains.shares.remove(name);
         }
         is_idle
     }

@@ -9,7 +9,7 @@ use hookgate_delivery::parking::backlog::record::{KeyRecord, PlacedEntry};
 use hookgate_delivery::parking::damaged::DAMAGED;
 use hookgate_delivery::parking::unrouted::{NO_ROUTE, unrouted_message};
 use hookgate_delivery::parking::{FailureRecord, Parking, ParkingError};
-use hookgate_message::{Message, Received};
+use hookgate_message::Received;
 
 use super::BacklogWorker;
 use super::clearance::Clearance;
@@ -17,13 +17,13 @@ use super::lease::EntryLease;
 use super::route_rules::{Handover, RouteRules};
 use super::scheduler::DrainReason;
 use super::settle::EntryResult;
-use crate::reshape::input::InputCache;
 use crate::routing::changes::without;
 use crate::routing::tenant::TenantMode;
 use crate::work::WorkLease as _;
 use crate::work::attempts::{Origin, Selection, Undelivered, removal_message};
 use crate::work::rate::RateSchedule;
 use crate::work::report::{unattempted, unattempted_at};
+use crate::work::shared_message::SharedMessage;
 
 /// How long an entry waits before its tenant is checked again.
 const TENANT_DELAY: Duration = Duration::from_secs(10);
@@ -37,7 +37,9 @@ const UNCHANGED: EntryResult = EntryResult::Kept(Release::Unchanged);
 pub(super) struct EntryTurn<'a, D, P> {
     pub worker: &'a BacklogWorker<D, P>,
     pub record: &'a KeyRecord,
+    /// The entry without its body. Only [`Self::whole_entry`] may be written to another backlog.
     pub entry: &'a PlacedEntry,
+    pub shared: &'a SharedMessage,
     pub lease: &'a EntryLease<'a>,
     pub clearance: Option<&'a Clearance>,
     pub reason: DrainReason<'a>,
@@ -65,11 +67,11 @@ impl<D: Deliver, P: Parking> EntryTurn<'_, D, P> {
             };
             return self.leased(result).await;
         }
-        let message = event.whole();
-        if record.failure_at(&entry.position).is_none() {
-            work.telemetry.history.event(event);
+        let history = &work.telemetry.history.0;
+        if history.is_enabled() && record.failure_at(&entry.position).is_none() {
+            history.message(self.shared.message.clone());
         }
-        let received = match (Received::read_unresolved(&message), &entry.entry.failed) {
+        let received = match (self.shared.read(), &entry.entry.failed) {
             (Err(error), _) => {
                 return self
                     .leased(self.parked(unattempted(error.to_string())))
@@ -98,16 +100,19 @@ impl<D: Deliver, P: Parking> EntryTurn<'_, D, P> {
             }
         }
         if record.is_held() {
+            let entry = self.whole_entry();
             return Box::pin(worker.route_held(record, &entry.entry, &received)).await;
         }
-        self.attempt(&message, &received).await
+        self.attempt(&received).await
     }
 
-    async fn attempt(
-        &self,
-        message: &Message,
-        received: &Received<'_>,
-    ) -> Result<EntryResult, ParkingError> {
+    fn whole_entry(&self) -> PlacedEntry {
+        let mut whole = self.entry.clone();
+        whole.entry.event.body = self.shared.message.body_text().into_owned();
+        whole
+    }
+
+    async fn attempt(&self, received: &Received<'_>) -> Result<EntryResult, ParkingError> {
         let Self {
             record,
             entry,
@@ -129,10 +134,10 @@ impl<D: Deliver, P: Parking> EntryTurn<'_, D, P> {
             && record.lease.is_none();
         let selection = Selection {
             name,
-            message,
+            message: &self.shared.message,
             version: routing.version,
             history: record.failure_at(&entry.position),
-            cache: &InputCache::default(),
+            cache: &self.shared.cache,
             has_passed: entry.entry.route.has_passed,
         };
         let filters = (!selection.has_passed).then(|| routing.filters_digest(received, name));
@@ -258,7 +263,7 @@ impl<D: Deliver, P: Parking> EntryTurn<'_, D, P> {
             removal: None,
         };
         let is_copied = worker
-            .copy_entry(record, entry, &routing, &handover)
+            .copy_entry(record, &self.whole_entry(), &routing, &handover)
             .await?;
         Ok(if is_copied {
             FILTERED

@@ -147,7 +147,7 @@ pub struct ReplayProgress {
 /// A replay job. Times are milliseconds since the Unix epoch.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Replay {
-    /// The job's number, starting at 1.
+    /// The job's number. Later jobs have higher ones.
     pub id: u64,
     /// When the job was created.
     pub created_at: u64,

@@ -10,6 +10,7 @@ use std::sync::atomic::Ordering;
 use hookgate_backend::delivery::redact::may_prove;
 use hookgate_backend::delivery::url::Url;
 use hookgate_backend::delivery::{Delivery, RejectKind};
+use hookgate_mask::MaskedText;
 use hookgate_plugin_host::{Explanation, PluginFault};
 use hookgate_telemetry::target;
 use http::HeaderName;
@@ -53,9 +54,10 @@ impl RejectHints {
             Some(public_url) => Some(delivery.shown_url(public_url)),
             None => signs_path.then(|| Url::parse(&delivery.target).shown()),
         };
+        let mask = |text: String| setup.keys.masker().mask(&text);
         Self {
-            url,
-            would_fit,
+            url: url.map(mask),
+            would_fit: would_fit.map(mask),
             odd_secret: Some(setup.odd_secrets.join("; ")).filter(|odd| !odd.is_empty()),
             encoding,
             ..Self::default()
@@ -100,6 +102,13 @@ impl DeliveryLog {
         reason: &str,
         hints: impl FnOnce() -> RejectHints,
     ) -> Outcome {
+        // A plugin's reason may quote the request.
+        let masked = source
+            .state
+            .as_ref()
+            .ok()
+            .map(|ready| ready.setup.keys.masker().mask(reason));
+        let reason = masked.as_deref().unwrap_or(reason);
         self.telemetry.rejected(&source.metrics, kind.as_str());
         let hints = source.metrics.record_rejection(kind.as_str()).map(|line| {
             let hints = hints();
@@ -107,8 +116,8 @@ impl DeliveryLog {
                 target: target::PIPELINE,
                 kind = kind.as_str(),
                 reason,
-                url = hints.url,
-                would_fit = hints.would_fit,
+                url = hints.url.as_deref(),
+                would_fit = hints.would_fit.as_deref(),
                 odd_secret = hints.odd_secret,
                 encoding = hints.encoding,
                 has_headers = hints.has_headers,
@@ -158,7 +167,8 @@ impl Authenticator {
         self.log
             .reject_with(source, delivery, RejectKind::Stale, &reason, || {
                 RejectHints {
-                    would_fit: unit.map(|(unit, _)| format!("with the time read as {unit}")),
+                    would_fit: unit
+                        .map(|(unit, _)| MaskedText::new(&format!("with the time read as {unit}"))),
                     ..RejectHints::default()
                 }
             })

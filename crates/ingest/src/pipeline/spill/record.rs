@@ -207,7 +207,7 @@ impl SpillRecord {
                     .cloned()
                     .unwrap_or_default(),
                 metrics: gateway.telemetry.source(&tenant, &name),
-                tenant_version: None,
+                tenant_version: 0.into(),
                 tenant,
                 name,
             }),

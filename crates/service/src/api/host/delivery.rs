@@ -8,14 +8,15 @@ use async_trait::async_trait;
 use data_encoding::BASE64;
 use hookgate_control::{
     DeliveryError, DeliveryHost, DestinationStatus, EventPreview, ParkedAction, ParkedEvent,
-    ParkedKey, ParkedPage, ParkedRequest, PreviewInput, QueueStatus, RouteCoverage, SkippedItem,
-    TenantConfig, TestResult, Timestamp,
+    ParkedKey, ParkedPage, ParkedRequest, ParkingRemains, PreviewInput, QueueStatus, RouteCoverage,
+    SkippedItem, TenantConfig, TestResult, Timestamp, Usage,
 };
 use hookgate_delivery::event::Event;
 use hookgate_delivery::parking;
 use hookgate_delivery::parking::command::report::{DetailedReport, SkippedPart};
 use hookgate_delivery::parking::command::{Command, CommandKind, KeyFilter, Row};
 use hookgate_delivery::parking::{KeyState, ParkingError};
+use hookgate_message::tenant_version;
 use hookgate_process::clock::millis;
 use hookgate_worker::hosted::preview::Audience;
 use hookgate_worker::hosted::{ParkingHandle, SampleResult, StoredDestination};
@@ -51,6 +52,7 @@ impl TenantHost {
 fn destination_status(stored: &StoredDestination) -> DestinationStatus {
     DestinationStatus {
         paused: stored.paused_since.is_some(),
+        paused_by_admin: stored.is_paused_by_operator,
         paused_since: stored.paused_since.map(Timestamp),
         backlog_events: stored.events,
         backlog_since: stored.oldest.map(Timestamp),
@@ -176,6 +178,17 @@ impl DeliveryHost for TenantHost {
             .route_coverage(tenant)
     }
 
+    fn usage(&self, tenant: &str, limits: serde_json::Value) -> Usage {
+        let context = self.context.load();
+        let (Some(gateway), Some(api)) =
+            (self.gateway.upgrade(), &context.active.loaded.settings.api)
+        else {
+            return Usage::default();
+        };
+        let limits = api.tenant_limits(&serde_json::from_value(limits).unwrap_or_default());
+        crate::usage::of_tenant(&gateway.pressure.storage, tenant, &limits)
+    }
+
     fn queue(&self) -> QueueStatus {
         let status = self.gateway.upgrade().map(|gateway| QueueStatus {
             depth: gateway.pressure.depth(),
@@ -195,6 +208,34 @@ impl DeliveryHost for TenantHost {
             None => self.parking()?.set_paused(name, is_paused).await,
         }
         .map_err(failed)
+    }
+
+    async fn pause_as_admin(&self, name: &str) -> Result<(), DeliveryError> {
+        self.parking()?
+            .pause_as_operator(name)
+            .await
+            .map_err(failed)?;
+        self.set_paused(name, true).await
+    }
+
+    async fn parking_remains(&self, tenant: &str) -> Result<ParkingRemains, DeliveryError> {
+        let parking = self.parking()?;
+        let first = Command {
+            what: CommandKind::Show,
+            limit: Some(1),
+            events: Some(1),
+            ..Command::default()
+        };
+        let page = parking.run_for_tenant(first, tenant, None, self.recorder().unwrap_or_default());
+        let keys = page.await.map_err(failed)?.report.keys;
+        let mut events = keys.iter().flat_map(|key| &key.all);
+        if events.any(|parked| tenant_version(&parked.event.whole()).is_none()) {
+            Ok(ParkingRemains::OfFileTenant)
+        } else if !keys.is_empty() || parking.has_backlog_or_pause(tenant).await.map_err(failed)? {
+            Ok(ParkingRemains::OfAnyTenant)
+        } else {
+            Ok(ParkingRemains::Nothing)
+        }
     }
 
     async fn test_destination(

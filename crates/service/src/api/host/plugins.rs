@@ -55,7 +55,10 @@ impl TenantPlugins {
             telemetry,
         };
         let (sources, found) = (active.loaded).build_sources(
-            &tenant.sources,
+            tenant
+                .sources
+                .iter()
+                .filter(|source| !config.skips_source(source.name.as_str())),
             self,
             &TenantEnvironment(config),
             &shared,

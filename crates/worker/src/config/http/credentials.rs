@@ -50,7 +50,9 @@ pub(super) fn read(
             loader.warn(at.clone(), message);
         }
         if name.eq_ignore_ascii_case("authorization") {
-            options.redactor.add(value.as_bytes());
+            options.masker.add_secret(value.as_bytes());
+        } else if hookgate_mask::is_credential_name(name) {
+            options.masker.add_possible_secret(value.as_bytes());
         }
         let added = add_header(options, raw, (name, value.as_bytes()), false);
         loader.take(&at, added);
@@ -66,7 +68,7 @@ pub(super) fn read(
             loader,
         );
         let value = value.as_ref().map_or(&b"***"[..], SecretValue::expose);
-        options.redactor.add(value);
+        options.masker.add_secret(value);
         let quoted = |text: &str| Zeroizing::new(serde_json::to_string(text).unwrap_or_default());
         options.secret_fields.extend([
             ",",
@@ -78,7 +80,7 @@ pub(super) fn read(
     for (name, secret_ref) in &raw.secret_headers {
         let at = at("secret_headers").then(name);
         if let Some(value) = secret(&at, Some(secret_ref), loader) {
-            options.redactor.add(value.expose());
+            options.masker.add_secret(value.expose());
             let added = add_header(options, raw, (name, value.expose()), true);
             loader.take(&at, added);
         }
@@ -146,7 +148,7 @@ fn basic_auth(
     let header = Zeroizing::new(format!("Basic {}", BASE64.encode(&pair)));
     if let Some(mut value) = loader.take(at, HeaderValue::from_str(&header)) {
         value.set_sensitive(true);
-        options.redactor.add_basic_auth(&value);
+        options.masker.add_basic_auth(value.as_bytes());
         options.headers.insert(AUTHORIZATION, value);
     }
 }

@@ -196,3 +196,76 @@ async fn the_api_has_the_keys_of_the_file() {
         assert_eq!(fields, keys, "{schema}");
     }
 }
+
+#[tokio::test]
+async fn a_tenant_that_was_removed_from_the_file_is_purged_on_request() {
+    let application = Application::start().await;
+    let archive = Application::start().await;
+    let shared = format!("[history]\n{}", global(&archive));
+    let site = site_with(&(shared.clone() + &application.tenant("filed", "")));
+    let gateway = site.serve().await;
+    let client = Client::for_gateway(&gateway);
+    client
+        .expect("POST destinations/archive/pause", json!({}), 200)
+        .await;
+    send(&gateway, "filed", "a1").await;
+    assert_eq!(status(&gateway, "filed/orders", "wrong", "a2").await, 401);
+    site.until_found("--state waiting", &["a1"]).await;
+    assert!(site.reload(&gateway, &format!("{API}{shared}")).await);
+
+    client.expect("PUT tenants/filed", json!({}), 409).await;
+    client.expect("DELETE tenants/filed", json!({}), 202).await;
+    client
+        .expect("POST destinations/archive/resume", json!({}), 200)
+        .await;
+    until("the tenant is purged", async || {
+        client.get("tenants/filed").await["state"] == "deleted"
+    })
+    .await;
+    site.until_found("", &[]).await;
+    assert_eq!(archive.mock.calls(), 0);
+    for path in ["/metrics", "/rejects"] {
+        let (status, text) = hookgate_tests::admin::get(gateway.admin, path).await;
+        assert!(status == 200 && !text.contains("filed"), "{text}");
+    }
+}
+
+#[tokio::test]
+async fn a_search_says_that_the_tenants_own_retention_has_removed_events() {
+    let application = Application::start().await;
+    // A short retention of the whole history makes its maintenance frequent.
+    let site = site_with(&format!(
+        "[history]\nretention = '1m'\n{}\n[tenants.filed.limits]\nhistory_retention = '1s'\n",
+        application.tenant("filed", "")
+    ));
+    let gateway = site.serve().await;
+    let client = Client::for_gateway(&gateway);
+    client.onboard("acme", &application).await;
+    client
+        .expect(
+            "PUT tenants/acme/limits",
+            json!({ "history_retention": "1s" }),
+            200,
+        )
+        .await;
+    for tenant in ["filed", "acme"] {
+        send(&gateway, tenant, "a1").await;
+    }
+    for tenant in ["filed", "acme"] {
+        until("the event has expired", async || {
+            let page = client.get(&format!("tenants/{tenant}/events")).await;
+            page["items"] == json!([]) && page["gaps"][0]["is_removed"] == true
+        })
+        .await;
+    }
+    let preview = client
+        .expect(
+            "POST tenants/acme/replays?dry_run=true",
+            json!({ "filter": {} }),
+            200,
+        )
+        .await;
+    assert_contains(&preview["warnings"].to_string(), "have been removed");
+    site.expect("history search --tenant filed", 0, "have been removed")
+        .await;
+}

@@ -297,6 +297,15 @@ impl Platform {
         })
         .await;
 
+        self.admin
+            .post("destinations/app/pause", json!({}), 200)
+            .await;
+        tenant.post("destinations/app/pause", json!({}), 200).await;
+        tenant.post("destinations/app/resume", json!({}), 403).await;
+        self.admin
+            .post("destinations/app/resume", json!({}), 200)
+            .await;
+
         // A test obeys the rule for private addresses.
         self.admin
             .0

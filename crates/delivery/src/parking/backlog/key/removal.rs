@@ -5,6 +5,7 @@ use crate::clock::wall_ms;
 use crate::parking::ParkingError;
 use crate::parking::backlog::record::{BacklogState, KeyRecord, PlacedEntry, RetryRate};
 use crate::parking::backlog::store::{KeyChange, after_position};
+use crate::parking::usage::stored_bytes;
 
 const LOG_TARGET: &str = "hookgate_consumer::work";
 
@@ -16,8 +17,9 @@ const MAX_REMOVED: usize = 20;
 const MAX_REMOVED_BYTES: usize = 2 << 20;
 
 impl KeyBacklog {
-    /// Removes an entry. Without the lease, does so only if it was delivered. With `continues_in`, keeps the lease if the key
-    /// is still in that state, and returns the new first entry if there is one. Otherwise releases the lease.
+    /// Removes an entry. Without the lease, does so only if it was delivered or its tenant was deleted. With `continues_in`,
+    /// keeps the lease if the key is still in that state, and returns the new first entry if there is one. Otherwise releases
+    /// the lease.
     pub async fn remove(
         &mut self,
         entry: &PlacedEntry,
@@ -26,10 +28,11 @@ impl KeyBacklog {
     ) -> Result<Option<PlacedEntry>, ParkingError> {
         let position = &*entry.position;
         let size = entry.size;
-        while let Some(mut record) = self
-            .corrected()
-            .filter(|_| reason == RemovalReason::Delivered || self.is_leased())
-        {
+        let is_final = matches!(
+            reason,
+            RemovalReason::Delivered | RemovalReason::TenantDeleted
+        );
+        while let Some(mut record) = self.corrected().filter(|_| is_final || self.is_leased()) {
             let now = wall_ms();
             let is_first = record.first == position;
             let is_stored = is_first
@@ -38,6 +41,12 @@ impl KeyBacklog {
                     .await?
                     .is_some_and(|found| found.position == position);
             let removed = Vec::from_iter(is_stored.then(|| (position.to_owned(), size)));
+            if is_stored {
+                let remaining = record.events.saturating_sub(1);
+                record
+                    .usage
+                    .remove(stored_bytes(&entry.entry.event, size), remaining);
+            }
             let continues = self.is_leased() && is_stored && continues_in == Some(record.state);
             if continues {
                 self.grant_lease(&mut record, now);
@@ -114,6 +123,10 @@ impl KeyBacklog {
                 {
                     bytes += found.size;
                     remove.push((found.position, found.size));
+                    let remaining = record.events.saturating_sub(remove.len() as u64);
+                    record
+                        .usage
+                        .remove(stored_bytes(&found.entry.event, found.size), remaining);
                 }
             }
             // Until the last removal, a retry could deliver the entries that are about to be removed.

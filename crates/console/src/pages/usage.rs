@@ -1,0 +1,89 @@
+//! The parts of a tenant's overview that show its usage and limits.
+
+use hookgate_control::{LimitUsage, Usage};
+use maud::{Markup, html};
+
+use crate::view::components::{notice, table};
+use crate::view::format::{bytes, number, time};
+
+struct UsageRow {
+    label: &'static str,
+    usage: LimitUsage,
+    format: fn(u64) -> String,
+}
+
+fn rows(all: &Usage) -> Vec<UsageRow> {
+    let row = |label, usage, format: fn(u64) -> String| UsageRow {
+        label,
+        usage,
+        format,
+    };
+    let mut rows = vec![
+        row("Waiting and parked events", all.backlog, number),
+        row("Stored data", all.stored, bytes),
+    ];
+    rows.extend((all.spill.used > 0).then(|| row("Spilled events", all.spill, bytes)));
+    rows.extend(all.disk.map(|disk| row("Disk space", disk, bytes)));
+    rows
+}
+
+/// Warns of each limit that is near or has been reached.
+pub(super) fn warnings(all: &Usage) -> Markup {
+    html! {
+        @for row in rows(all) {
+            @let percent = row.usage.percent();
+            @let message = format!("{percent}% of the limit on {} is used", row.label.to_lowercase());
+            @if percent >= 100 {
+                (notice("bad", &message, Some("new events get 429 until stored ones are delivered or dropped")))
+            } @else if percent >= LimitUsage::WARNING_PERCENT {
+                (notice("warn", &message, Some("at the limit, new events get 429")))
+            }
+        }
+    }
+}
+
+pub(super) fn card(all: &Usage) -> Markup {
+    let rows = html! {
+        @for row in rows(all) {
+            tr {
+                td { (row.label) }
+                td data-label="Used" { ((row.format)(row.usage.used)) }
+                td data-label="Limit" { (row.usage.limit.map_or("None".into(), row.format)) }
+            }
+        }
+        @if let Some(history) = &all.history {
+            tr {
+                td { "History" }
+                td data-label="Used" { (bytes(history.used)) }
+                td data-label="Limit" { @if let Some(since) = history.kept_since { "Kept since " (time(since)) } @else { "Not reached" } }
+            }
+        }
+        @if !all.is_complete {
+            tr { td.muted colspan="3" { "This gateway cannot count the waiting and parked events." } }
+        }
+    };
+    html! { section.card.flush { (table(&["Usage", "Used", "Limit"], rows)) } }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_limit_that_is_near_has_a_warning() {
+        let usage = Usage {
+            backlog: LimitUsage {
+                used: 79,
+                limit: Some(100),
+            },
+            stored: LimitUsage {
+                used: 1800,
+                limit: Some(2048),
+            },
+            ..Usage::default()
+        };
+        let shown = warnings(&usage).0;
+        assert!(shown.contains("87% of the limit on stored data") && !shown.contains("79%"));
+        assert!(card(&usage).0.contains("1.7 KiB"));
+    }
+}

@@ -1,0 +1,42 @@
+//! Keeps the control store's record of the file's tenants up to date.
+
+use std::collections::BTreeSet;
+use std::sync::{Arc, Weak};
+
+use super::tenants::own_actor;
+use super::{Control, lock};
+use crate::error::Result;
+use crate::host::ControlSettings;
+
+/// The names that this process has last recorded, and the settings from which they came.
+#[derive(Default)]
+pub(super) struct RecordedNames {
+    settings: Weak<ControlSettings>,
+    names: BTreeSet<String>,
+}
+
+impl Control {
+    pub fn record_file_tenants(&self) -> Result<()> {
+        let settings = self.host.settings();
+        let names = settings.file_tenants.keys().cloned().collect();
+        let before = lock(&self.recorded).names.clone();
+        let revocation =
+            |name: &str| self.audit(&own_actor(), "delete", Some(name), "tokens".into());
+        self.with_store(|store| store.put_file_tenants(&names, &before, revocation))?;
+        *lock(&self.recorded) = RecordedNames {
+            settings: Arc::downgrade(&settings),
+            names,
+        };
+        Ok(())
+    }
+
+    /// Records the file's tenants, unless that has succeeded since the last reload. It may revoke credentials, so it comes
+    /// before any of a tenant are accepted or created.
+    pub fn ensure_file_tenants_recorded(&self) -> Result<()> {
+        let current = Arc::downgrade(&self.host.settings());
+        if lock(&self.recorded).settings.ptr_eq(&current) {
+            return Ok(());
+        }
+        self.record_file_tenants()
+    }
+}

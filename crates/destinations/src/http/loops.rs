@@ -1,0 +1,145 @@
+//! Stops an event that keeps coming back to Hookgate through its destinations.
+//!
+//! Each request lists, in the header `ce-hookgatevia`, a mark for each URL to which the event has been sent on its way. A gateway
+//! stores that header like any other, so the list also crosses tenants and installations. Counting hops alone would let an
+//! event with several looping destinations multiply at each of them.
+
+use std::sync::{Mutex, PoisonError};
+use std::time::Duration;
+
+use data_encoding::HEXLOWER;
+use hookgate_delivery::outcome::{Counting, FailedAttempt, Failure, FailureCause};
+use hookgate_message::{Received, header};
+use http::Uri;
+use ring::digest::{SHA256, digest};
+use tokio::time::Instant;
+
+/// The maximum number of requests in a chain.
+const MAX_HOPS: usize = 10;
+
+/// The maximum number of requests in a chain that go to a URL which the event has already passed.
+const MAX_REPEATS: usize = 1;
+
+/// The maximum number of requests in a chain that ends at a destination which is known to be part of a loop.
+const MAX_HOPS_IN_LOOP: usize = 2;
+
+/// How long a destination is known to be part of a loop.
+const LOOP_MEMORY: Duration = Duration::from_mins(1);
+
+/// The number of hexadecimal digits of a mark.
+const MARK_LENGTH: usize = 8;
+
+/// The loop detection of one destination.
+pub(super) struct LoopGuard {
+    mark: String,
+    last_loop: Mutex<Option<Instant>>,
+}
+
+/// Returns the marks with which an event has arrived. Any sender can set the header, so other text is ignored.
+fn marks<'a>(event: &'a Received<'_>) -> Vec<&'a str> {
+    let list = event.context.header(header::VIA).unwrap_or_default();
+    list.split('.')
+        .filter(|mark| {
+            mark.len() == MARK_LENGTH && mark.bytes().all(|byte| byte.is_ascii_hexdigit())
+        })
+        .take(MAX_HOPS)
+        .collect()
+}
+
+impl LoopGuard {
+    pub fn new(url: &Uri) -> Self {
+        let authority = url.authority().map_or("", |authority| authority.as_str());
+        let hash = digest(&SHA256, [authority, url.path()].concat().as_bytes());
+        Self {
+            mark: HEXLOWER.encode(&hash.as_ref()[..MARK_LENGTH / 2]),
+            last_loop: Mutex::default(),
+        }
+    }
+
+    /// Returns the value of the header for a request to this destination.
+    pub fn via(&self, event: &Received<'_>) -> String {
+        let earlier = marks(event).into_iter().flat_map(|mark| [mark, "."]);
+        earlier.chain([self.mark.as_str()]).collect()
+    }
+
+    /// Fails permanently if the event must not be sent, which parks it.
+    pub fn check(&self, event: &Received<'_>) -> Result<(), FailedAttempt> {
+        let marks = marks(event);
+        let hops = marks.len();
+        if hops < MAX_HOPS_IN_LOOP {
+            return Ok(());
+        }
+        let repeats = (1..hops).filter(|&hop| marks[..hop].contains(&marks[hop]));
+        let mut last_loop = self
+            .last_loop
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        if marks.contains(&self.mark.as_str()) && repeats.count() >= MAX_REPEATS {
+            *last_loop = Some(Instant::now());
+        } else if hops < MAX_HOPS && last_loop.is_none_or(|at| at.elapsed() > LOOP_MEMORY) {
+            return Ok(());
+        }
+        let reason = format!(
+            "a delivery loop was stopped: this event has come back to Hookgate {hops} times through destinations; \
+             change the destination's URL or its routes, so that it does not get the events that it causes"
+        );
+        Err(FailedAttempt {
+            is_from_destination: false,
+            ..FailedAttempt::http(
+                Failure::Permanent(reason),
+                Counting::Always,
+                FailureCause::Loop,
+            )
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::VecDeque;
+
+    use hookgate_delivery::testing::sample;
+
+    use super::*;
+
+    fn guards(count: usize) -> Vec<LoopGuard> {
+        let url = |n| format!("https://example.com/in/acme/{n}").parse().unwrap();
+        (0..count).map(|n| LoopGuard::new(&url(n))).collect()
+    }
+
+    /// Returns the header of the next request, unless the event is stopped.
+    fn forward(guard: &LoopGuard, via: &str) -> Option<String> {
+        let message = sample("a", "e1", 1).whole();
+        let mut event = Received::read(&message).unwrap();
+        event.context.headers.push((header::VIA.into(), via.into()));
+        guard.check(&event).ok().map(|()| guard.via(&event))
+    }
+
+    #[test]
+    fn chains_pass_and_loops_end() {
+        for (path, passed) in [
+            (&[0, 0, 0, 0][..], 2),
+            (&[0, 1, 0, 1, 0], 3),
+            (&[0, 1, 0, 2, 3], 5),
+            (&[0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10], 10),
+        ] {
+            let guards = guards(11);
+            let requests = path.iter().scan("not.a.mark".to_owned(), |via, &next| {
+                forward(&guards[next], via).map(|longer| *via = longer)
+            });
+            assert_eq!(requests.count(), passed, "{path:?}");
+        }
+    }
+
+    #[test]
+    fn a_loop_with_several_destinations_does_not_grow_exponentially() {
+        let guards = guards(8);
+        let mut events = VecDeque::from([String::new()]);
+        let mut count = 0;
+        while let Some(via) = events.pop_front() {
+            events.extend(guards.iter().filter_map(|guard| forward(guard, &via)));
+            count += 1;
+            assert!(count < 8 * 8 * 8);
+        }
+    }
+}

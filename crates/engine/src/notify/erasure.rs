@@ -1,0 +1,104 @@
+//! Removes the notifications about a deleted tenant that have not been delivered yet.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use hookgate_delivery::parking::backlog::Backlog;
+use hookgate_delivery::parking::backlog::key::{KeyBacklog, RemovalReason};
+use hookgate_delivery::parking::backlog::record::{BacklogId, BacklogState, RetryRate};
+use hookgate_delivery::parking::backlog::store::{BacklogStore, after_position};
+use hookgate_delivery::parking::{EVENTS_PAGE, KEYS_PAGE, ParkingError};
+use serde_json::Value;
+
+use super::store::{Incident, due_incidents};
+use crate::routing::route::SYSTEM;
+
+/// Removes a tenant's incidents, and the operator's notifications about it. The tenant's own notifications are discarded like
+/// its other events.
+pub async fn erase_notifications(
+    store: Arc<dyn BacklogStore>,
+    tenant: &str,
+) -> Result<(), ParkingError> {
+    let name = format!("){tenant}/");
+    for (_, key) in due_incidents(&*store).await? {
+        if key.contains(&name) {
+            remove_incident(&*store, &key, tenant).await?;
+        }
+    }
+    let backlog = Backlog::new(store);
+    for id in operator_keys(&*backlog.store).await? {
+        remove_entries(backlog.open(&id.key, &id.destination).await?, tenant).await?;
+    }
+    Ok(())
+}
+
+async fn remove_incident(
+    store: &dyn BacklogStore,
+    key: &str,
+    tenant: &str,
+) -> Result<(), ParkingError> {
+    loop {
+        let mut incident = Incident::read(store, key).await?;
+        // The name of a global destination may start like those of the tenant's.
+        let is_own = incident
+            .state
+            .take()
+            .is_some_and(|(_, notification)| notification.tenant == tenant);
+        if !is_own || incident.replace(None).await? {
+            return Ok(());
+        }
+    }
+}
+
+/// Returns the waiting and parked keys of the notifications that no tenant owns.
+async fn operator_keys(store: &dyn BacklogStore) -> Result<BTreeSet<BacklogId>, ParkingError> {
+    let prefix = format!("{SYSTEM}.");
+    let totals = store.overview().await?.totals;
+    let mut sizes = BTreeMap::<&str, usize>::new();
+    for ((destination, _), events) in &totals {
+        *sizes.entry(destination).or_default() += usize::try_from(*events).unwrap_or_default();
+    }
+    let mut keys = BTreeSet::new();
+    for (destination, owner) in totals.keys() {
+        if owner == SYSTEM {
+            // A key has at least one event. The margin is for the keys that are new since the totals were read.
+            let waiting = store
+                .due(destination, sizes[destination.as_str()] + KEYS_PAGE)
+                .await?;
+            let own = waiting.iter().filter(|(_, key)| key.starts_with(&prefix));
+            keys.extend(own.map(|(_, key)| BacklogId::new(key, destination)));
+        }
+    }
+    let mut cursor = Some(BacklogId::new(&prefix, ""));
+    while let Some(after) = cursor {
+        let mut page = store.parked(&after, KEYS_PAGE).await?;
+        page.retain(|record| record.id.key.starts_with(&prefix));
+        cursor = page.get(KEYS_PAGE - 1).map(|last| last.id.clone());
+        keys.extend(page.into_iter().map(|record| record.id));
+    }
+    Ok(keys)
+}
+
+async fn remove_entries(mut key: KeyBacklog, tenant: &str) -> Result<(), ParkingError> {
+    let first = key.record().map(|record| record.first.clone());
+    let mut from = String::new();
+    loop {
+        let page = key.store().entries(key.id(), &from, EVENTS_PAGE).await?;
+        let Some(last) = page.last() else { break };
+        from = after_position(&last.position);
+        for placed in &page {
+            if serde_json::from_str::<Value>(&placed.entry.event.body)
+                .is_ok_and(|body| body["tenant"] == tenant)
+            {
+                key.remove(placed, RemovalReason::TenantDeleted, None)
+                    .await?;
+            }
+        }
+    }
+    // As after `parked skip`, a parked key continues without the event that has stopped it.
+    if key.record().map(|record| &record.first) != first.as_ref() {
+        key.change_parked(&[], BacklogState::Retry, RetryRate::default(), None)
+            .await?;
+    }
+    Ok(())
+}

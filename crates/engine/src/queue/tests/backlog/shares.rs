@@ -1,0 +1,130 @@
+//! Tests that bodies are held once, and that one tenant cannot take the worker from another.
+
+use std::collections::BTreeSet;
+
+use super::*;
+
+const SILENT: Duration = Duration::from_mins(1);
+
+/// The tenant `wide` has `count` destinations with this latency, and `quiet` has a fast one.
+fn fleet(count: usize, latency: Duration) -> Fleet {
+    let names = numbered("wide/", count);
+    let wide = names.iter().map(|name| (name.as_str(), latency));
+    let mut fleet = Fleet::new(wide.chain([("quiet/app", ms(1))]));
+    let route = |tenant: &str, to| Route {
+        tenant: tenant.into(),
+        to,
+        ..Route::all_to("")
+    };
+    fleet.first_routes = Some(vec![
+        route("wide", names),
+        route("quiet", vec!["quiet/app".into()]),
+    ]);
+    fleet
+}
+
+/// Sends an event of the tenant `wide`, whose body is valid in either encoding.
+fn send_sized(fleet: &Fleet, key: &str, id: &str, size: usize, encoding: &str) {
+    fleet.send("wide", key, id);
+    let waiting = &mut fleet.rig.queue.state().waiting;
+    let mut event = waiting.pop().unwrap().with("identity", encoding);
+    event.body = "x".repeat(size);
+    waiting.push(event);
+}
+
+/// Returns the distinct buffers of the attempts since the last call.
+fn take_buffers(fleet: &Fleet) -> BTreeSet<(usize, usize)> {
+    let take = |effects: &Effects| std::mem::take(&mut *effects.buffers.lock().unwrap());
+    fleet.destinations.values().flat_map(take).collect()
+}
+
+fn attempts_in_flight(fleet: &Fleet) -> usize {
+    fleet
+        .destinations
+        .values()
+        .map(|effects| effects.in_flight.lock().unwrap().0)
+        .sum()
+}
+
+#[tokio::test(start_paused = true)]
+async fn all_destinations_share_one_body_also_after_a_restart() {
+    for (encoding, length) in [("identity", 40_000), ("base64", 30_000)] {
+        let mut fleet = fleet(5, SILENT);
+        send_sized(&fleet, "e", "e0", 40_000, encoding);
+        for start in 1..=2 {
+            fleet.run_scenario(async |_| sleep(seconds(5)).await).await;
+            assert!(fleet.rig.queue.is_empty());
+            assert_eq!(attempts_in_flight(&fleet), 5 * start);
+            let lengths: Vec<_> = take_buffers(&fleet).iter().map(|buffer| buffer.1).collect();
+            assert_eq!(lengths, [length], "{encoding}, start {start}");
+            fleet.rig.stop = CancellationToken::new();
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn silent_destinations_that_fill_the_memory_delay_no_other_tenant_and_lose_no_order() {
+    let mut fleet = fleet(3, seconds(4));
+    fleet.rig.limits.max_bytes = 100_000;
+    for n in 0..16 {
+        send_sized(
+            &fleet,
+            &format!("k{}", n % 8),
+            &format!("e{n}"),
+            40_000,
+            "identity",
+        );
+    }
+    fleet.send("quiet", "q", "q0");
+    fleet
+        .run_scenario(async |_| {
+            sleep(seconds(2)).await;
+            assert_eq!(fleet.seen("quiet/app"), ["q0"]);
+            let bytes: usize = take_buffers(&fleet).iter().map(|buffer| buffer.1).sum();
+            assert!(bytes < 300_000, "{bytes}");
+            sleep(seconds(80)).await;
+        })
+        .await;
+    for seen in numbered("wide/", 3).iter().map(|name| fleet.seen(name)) {
+        let position = |n: usize| seen.iter().position(|id| *id == format!("e{n}")).unwrap();
+        assert!(seen.len() == 16 && (0..8).all(|n| position(n) < position(n + 8)));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn many_destinations_do_not_multiply_a_tenants_slots() {
+    let mut fleet = fleet(12, SILENT);
+    fleet.rig.limits.max_in_flight = 9;
+    for id in numbered("e", 9) {
+        fleet.send("wide", &id, &id);
+    }
+    fleet
+        .run_scenario(async |_| {
+            sleep(ms(50)).await;
+            assert_eq!(attempts_in_flight(&fleet), 4 * 9);
+            fleet.send("quiet", "q", "q0");
+            sleep(seconds(1)).await;
+            assert_eq!(fleet.seen("quiet/app"), ["q0"]);
+        })
+        .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_tenant_whose_messages_cannot_move_leaves_the_reserve_to_others() {
+    let mut fleet = fleet(1, SILENT);
+    fleet.rig.has_backlog = false;
+    fleet.rig.queue.state().can_skip_tenants = true;
+    for id in numbered("e", 150) {
+        fleet.send("wide", &id, &id);
+    }
+    for id in numbered("q", 30) {
+        fleet.send("quiet", "q", &id);
+    }
+    fleet
+        .run_scenario(async |_| {
+            sleep(ms(200)).await;
+            assert_eq!(fleet.seen("quiet/app"), numbered("q", 30));
+            assert_eq!(fleet.rig.queue.state().in_flight.len(), 100);
+        })
+        .await;
+}

@@ -1,0 +1,176 @@
+//! Erases the notifications that name an erased event or tenant, or that may quote a response to one.
+
+use std::collections::{BTreeSet, HashMap};
+
+use hookgate_message::Received;
+use serde::Deserialize;
+use uuid::Uuid;
+
+use super::HistoryStore;
+use super::erase::{ADD_ERASURE, Erasures};
+use super::search::{EventSummary, Filter, Order};
+use crate::database::{Access, Database, Scope, Value, parameter_list, row};
+use crate::error::Result;
+use crate::key;
+
+/// The source of all notifications, and the tenant of those about global destinations.
+const SYSTEM: &str = "_hookgate";
+
+/// The number of notifications that are handled at once.
+const PAGE: usize = 500;
+
+/// How far the time of a notification may be from that of the attempt that it reports, in milliseconds.
+const TOLERANCE: u64 = 1000;
+
+/// The times of the first and the last failed attempt, by destination.
+type FailurePeriods = HashMap<String, (u64, u64)>;
+
+/// The fields of a notification's body that show what it is about.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Topic {
+    tenant: String,
+    source: String,
+    event_id: String,
+    destination: String,
+    error: String,
+}
+
+impl Topic {
+    fn event_marker(&self) -> String {
+        event_marker(&format!("{}/{}", self.tenant, self.source), &self.event_id)
+    }
+}
+
+/// Returns a digest of an event's source and id. An erased range has it as its tenant, to identify later notifications.
+pub(super) fn event_marker(source: &str, id: &str) -> String {
+    format!(":{:x}", key::field_term(source, id))
+}
+
+/// Adds an erased range for each of these new events that is a notification about an erased event or tenant.
+pub(super) fn exclude_erased<'a>(
+    database: &mut dyn Database,
+    events: impl Iterator<Item = (Uuid, &'a Received<'a>)>,
+    erasures: &mut Erasures,
+) -> Result<()> {
+    let notifications: Vec<(_, _, Topic)> = events
+        .filter(|(_, event)| event.source == SYSTEM)
+        .filter_map(|(key, event)| {
+            Some((key, event.tenant, serde_json::from_slice(&event.body).ok()?))
+        })
+        .collect();
+    for page in notifications.chunks(PAGE) {
+        let markers: Vec<Value> = page
+            .iter()
+            .map(|(_, _, topic)| topic.event_marker().as_str().into())
+            .collect();
+        let sql = format!(
+            "SELECT tenant FROM {{erasures}} WHERE tenant IN ({})",
+            parameter_list(markers.len())
+        );
+        let erased = database.query(Scope::Catalog, &sql, &markers)?;
+        let mut ranges = Vec::new();
+        for ((key, owner, topic), marker) in page.iter().zip(&markers) {
+            if erased.iter().any(|row| row.0.contains(marker))
+                || erasures.covers_on_request(&topic.tenant, *key)
+            {
+                erasures.add(owner, *key);
+                ranges.push(row![*key, *key, *owner, key::time(*key)]);
+            }
+        }
+        database.write(Scope::Catalog, &[(ADD_ERASURE, ranges)])?;
+    }
+    Ok(())
+}
+
+impl HistoryStore {
+    /// Erases the notifications about one event of a tenant, or the operator's notifications about the whole tenant. The
+    /// events must still have their attempts.
+    pub(super) fn erase_notifications(
+        &mut self,
+        tenant: &str,
+        event: Option<&EventSummary>,
+        now: u64,
+    ) -> Result<()> {
+        let marker = event.map(|event| event_marker(&event.source, &event.id));
+        let mut failures: Option<FailurePeriods> = None;
+        let mut changed = BTreeSet::new();
+        for owner in event.map(|_| tenant).into_iter().chain([SYSTEM]) {
+            let filter = Filter {
+                source: Some(SYSTEM.into()),
+                ..Filter::for_tenant(owner)
+            };
+            let mut after = None;
+            loop {
+                let page = self.search(&filter, Order::OldestFirst, after, PAGE)?;
+                let keys: Vec<_> = page.events.iter().map(|event| event.delivery).collect();
+                let mut erased = Vec::new();
+                for (key, payload) in self.payloads(&keys)? {
+                    let topic: Topic = serde_json::from_slice(&payload.body).unwrap_or_default();
+                    if topic.tenant == tenant
+                        && marker
+                            .as_ref()
+                            .is_none_or(|marker| *marker == topic.event_marker())
+                    {
+                        erased.push(key);
+                    } else if topic.event_id.is_empty() && !topic.error.is_empty() {
+                        // The report of a failing destination quotes a response without naming its event.
+                        let periods = match &mut failures {
+                            Some(periods) => periods,
+                            unread => unread.insert(self.failure_periods(tenant, event)?),
+                        };
+                        let at = key::time(key);
+                        let period = periods.get(&topic.destination);
+                        if period.is_some_and(|&(first, last)| {
+                            first <= at + TOLERANCE && at <= last + TOLERANCE
+                        }) {
+                            erased.push(key);
+                        }
+                    }
+                }
+                if !erased.is_empty() {
+                    let ranges = erased
+                        .iter()
+                        .map(|key| row![*key, *key, owner, now])
+                        .collect();
+                    changed.extend(self.delete_keys(&erased, ranges)?);
+                }
+                after = page.next;
+                if after.is_none() {
+                    break;
+                }
+            }
+        }
+        changed
+            .into_iter()
+            .try_for_each(|id| self.finish_erasure(id))
+    }
+
+    /// Returns the periods in which one event, or any event of a tenant, has failed.
+    fn failure_periods(
+        &mut self,
+        tenant: &str,
+        event: Option<&EventSummary>,
+    ) -> Result<FailurePeriods> {
+        let sql = "SELECT destination, min(happened_at), max(happened_at) FROM {steps} WHERE kind = 'failed'
+            AND event IN (SELECT event FROM {events} WHERE tenant = $1 AND event BETWEEN $2 AND $3) GROUP BY destination";
+        let (low, high) = event.map_or((Uuid::nil(), Uuid::max()), |event| {
+            (event.delivery, event.delivery)
+        });
+        self.transact(Access::Read, |database, partitions| {
+            let mut periods = FailurePeriods::new();
+            for partition in partitions.between(low, high) {
+                for row in database.query(partition.scope(), sql, &row![tenant, low, high].0)? {
+                    let period = periods
+                        .entry(row.text(0)?.to_owned())
+                        .or_insert((u64::MAX, 0));
+                    *period = (
+                        period.0.min(row.unsigned(1)?),
+                        period.1.max(row.unsigned(2)?),
+                    );
+                }
+            }
+            Ok(periods)
+        })
+    }
+}

@@ -1,0 +1,325 @@
+//! Measures the space that each tenant uses, and stores the *cutoff* before which its records are removed.
+//!
+//! The values are rows of `counts` under names that no tenant can have, which earlier releases never read. A new table
+//! would make `pg_restore --clean` of an earlier dump fail.
+//!
+//! | `tenant` | `slot` | `measure` | `start` | `total` |
+//! |---|---|---|---|---|
+//! | `::TENANT` | 0 | 0 | The tenant's cutoff | |
+//! | `::TENANT` | A partition | 0 | The time of its oldest record there | The bytes of its records there |
+//! | `:` | 0 | 0 | The latest cutoff of any tenant | |
+//! | `:` | 0 | 1 | When a process last worked on trimming, or 0 if it has finished | |
+//! | `:` | A partition | 0 | When it was measured | Its size at that time |
+//! | `:` | A partition | 1 | | The most bytes of records that it has held |
+
+use std::collections::{BTreeMap, HashMap};
+use std::time::{Duration, UNIX_EPOCH};
+
+use uuid::Uuid;
+
+use super::HistoryStore;
+use super::activity::has_tables;
+use super::erase::ADD_ERASURE;
+use super::partitions::{Partition, Partitions};
+use super::search::Filter;
+use crate::database::{Access, Database, Scope, row};
+use crate::error::Result;
+use crate::key;
+
+const ALL_TENANTS: &str = ":";
+const TENANT_PREFIX: &str = "::";
+
+/// How long other processes leave the trimming to one that has stopped making progress, in milliseconds.
+const TURN: u64 = 30_000;
+
+const PUT: &str = "INSERT INTO {counts} {values} ON CONFLICT (tenant, slot, measure)
+    DO UPDATE SET start = excluded.start, total = excluded.total";
+
+const RAISE: &str = "INSERT INTO {counts} AS c {values} ON CONFLICT (tenant, slot, measure)
+    DO UPDATE SET start = excluded.start, total = excluded.total WHERE excluded.start > c.start OR excluded.total > c.total";
+
+const FORGET_PARTITION: &str =
+    "DELETE FROM {counts} WHERE tenant >= ':' AND tenant < ';' AND slot {key}";
+
+/// The tenant, key and size of each event and delivery. The constants estimate the other columns and the indexes.
+const RECORDS: &str = "
+    SELECT tenant, event AS record, 400 + length(id) + length(provider_id) + length(subject) + 2 * length(kind)
+        + coalesce((SELECT length(payload) FROM {payloads} p WHERE p.event = e.event), 0)
+        + coalesce((SELECT sum(150 + length(detail)) FROM {steps} s WHERE s.event = e.event), 0) AS bytes FROM {events} e
+    UNION ALL SELECT tenant, delivery, 200 + length(id) + length(rejection) FROM {deliveries}";
+
+/// A tenant's use of the history.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct TenantUsage {
+    /// The estimated size of its records at the last measurement.
+    pub bytes: u64,
+    /// The time before which its records have been removed, in milliseconds since the Unix epoch.
+    pub kept_since: Option<u64>,
+}
+
+/// The part of a search's period that the history no longer has.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize)]
+pub struct RemovedPeriod {
+    /// The end of that part, in milliseconds since the Unix epoch.
+    pub before: u64,
+    /// Whether the cause is a tenant's share or its own retention.
+    pub is_early: bool,
+}
+
+impl RemovedPeriod {
+    /// Returns the warning for a search or a replay with this filter.
+    pub fn describe(self, filter: &Filter) -> String {
+        let owner = if self.is_early && tenant_of(filter).is_none() {
+            "some tenants' "
+        } else {
+            ""
+        };
+        let cause = if self.is_early {
+            ", because it was full or because of `history_retention`"
+        } else {
+            ""
+        };
+        // RFC 3339 ends with the year 9999.
+        let before = UNIX_EPOCH + Duration::from_millis(self.before.min(253_402_300_799_999));
+        let before = humantime::format_rfc3339_millis(before);
+        format!(
+            "{owner}events that arrived before {before} have been removed from the history{cause}"
+        )
+    }
+}
+
+/// Returns the only tenant whose events a filter can match.
+fn tenant_of(filter: &Filter) -> Option<&str> {
+    filter
+        .tenant
+        .as_deref()
+        .or_else(|| Some(filter.source.as_ref()?.split_once('/')?.0))
+}
+
+/// The records of one tenant in one partition.
+#[derive(Clone, Copy)]
+pub(super) struct Portion {
+    pub oldest: u64,
+    pub bytes: u64,
+}
+
+/// The last measurement of a partition.
+#[derive(Default)]
+pub(super) struct Measurement {
+    pub at: u64,
+    pub size: u64,
+    pub peak_bytes: u64,
+    pub tenants: BTreeMap<String, Portion>,
+}
+
+/// All stored measurements by partition, and all cutoffs by tenant.
+#[derive(Default)]
+pub(super) struct StoredUsage {
+    pub partitions: HashMap<i64, Measurement>,
+    pub cutoffs: HashMap<String, u64>,
+}
+
+impl StoredUsage {
+    pub fn read(database: &mut dyn Database) -> Result<Self> {
+        let sql = "SELECT tenant, slot, measure, start, total FROM {counts}
+            WHERE (tenant, slot, measure) > ($1, $2, $3) AND tenant < ';' ORDER BY tenant, slot, measure LIMIT 10000";
+        let mut usage = Self::default();
+        let mut after = row![ALL_TENANTS, 0_i64, i64::MAX];
+        loop {
+            let mut rows = database.query(Scope::Catalog, sql, &after.0[..3])?;
+            for row in &rows {
+                let tenant = row.text(0)?.strip_prefix(TENANT_PREFIX).map(str::to_owned);
+                let start = row.unsigned(3)?;
+                let total = row.unsigned(4)?;
+                if row.int(1)? == 0 {
+                    usage.cutoffs.extend(tenant.zip(Some(start)));
+                    continue;
+                }
+                let partition = usage.partitions.entry(row.int(1)?).or_default();
+                match (tenant, row.int(2)?) {
+                    (Some(tenant), _) => {
+                        partition.tenants.insert(
+                            tenant,
+                            Portion {
+                                oldest: start,
+                                bytes: total,
+                            },
+                        );
+                    }
+                    (None, 0) => (partition.at, partition.size) = (start, total),
+                    (None, _) => partition.peak_bytes = total,
+                }
+            }
+            match rows.pop() {
+                Some(last) => after = last,
+                None => return Ok(usage),
+            }
+        }
+    }
+}
+
+pub(super) fn row_name(tenant: &str) -> String {
+    format!("{TENANT_PREFIX}{tenant}")
+}
+
+/// Removes the measurements of partitions. Those that still exist are measured again.
+pub(super) fn forget(database: &mut dyn Database, ids: &[i64]) -> Result<()> {
+    let rows = ids.iter().map(|id| row![*id]).collect();
+    database.write(Scope::Catalog, &[(FORGET_PARTITION, rows)])
+}
+
+/// Returns the removed period of the filter's tenant, or of any tenant, if it ends after `since`.
+pub(super) fn removed_period(
+    database: &mut dyn Database,
+    partitions: &Partitions,
+    filter: &Filter,
+    since: u64,
+) -> Result<Option<RemovedPeriod>> {
+    let name = tenant_of(filter).map_or_else(|| ALL_TENANTS.to_owned(), row_name);
+    let mut before = partitions.start();
+    if has_tables(database)? {
+        let sql = "SELECT start FROM {counts} WHERE tenant = $1 AND slot = 0 AND measure = 0";
+        for row in database.query(Scope::Catalog, sql, &row![&*name].0)? {
+            before = before.max(row.unsigned(0)?);
+        }
+    }
+    let is_early = before > partitions.start();
+    Ok((since < before).then_some(RemovedPeriod { before, is_early }))
+}
+
+impl HistoryStore {
+    /// Returns the part of a filter's period whose records have been removed.
+    pub fn removed_period(&mut self, filter: &Filter) -> Result<Option<RemovedPeriod>> {
+        self.transact(Access::Read, |database, partitions| {
+            removed_period(database, partitions, filter, filter.since.unwrap_or(0))
+        })
+    }
+
+    /// Returns a tenant's usage. This reads only the catalog.
+    pub fn tenant_usage(&mut self, tenant: &str) -> Result<TenantUsage> {
+        let sql = "SELECT total FROM {counts} WHERE tenant = $1 AND slot IN (SELECT id FROM {partitions})";
+        let mut bytes = 0;
+        for row in self.read_activity(sql, &row![&*row_name(tenant)])? {
+            bytes += row.unsigned::<u64>(0)?;
+        }
+        let removed = self.removed_period(&Filter::for_tenant(tenant))?;
+        Ok(TenantUsage {
+            bytes,
+            kept_since: removed.map(|period| period.before),
+        })
+    }
+
+    /// Returns whether the history shows that a tenant has had deliveries or replay jobs, even if they have been removed.
+    pub fn has_seen(&mut self, tenant: &str) -> Result<bool> {
+        let sql = "SELECT tenant FROM {health} WHERE tenant = $1 UNION ALL SELECT tenant FROM {erasures} WHERE tenant = $1 LIMIT 1";
+        let filter = Filter::for_tenant(tenant);
+        Ok(!(self.read_activity(sql, &row![tenant])?.is_empty()
+            && self
+                .search(&filter, crate::Order::NewestFirst, None, 1)?
+                .events
+                .is_empty()
+            && self
+                .tenant_rejections(Some(tenant), None, Uuid::max(), 1)?
+                .is_empty()
+            && self.tenant_replays(tenant, u64::MAX, 1)?.is_empty()))
+    }
+
+    /// Measures a partition whose tables have `size` bytes, and stores the result.
+    pub(super) fn measure(&mut self, id: i64, size: u64, now: u64) -> Result<()> {
+        let sql = format!(
+            "SELECT tenant, {{first_record}}, CAST(sum(bytes) AS BIGINT) FROM ({RECORDS}) AS records GROUP BY tenant"
+        );
+        let found = self.in_partition(id, Access::Read, |database, scope| {
+            database.query(scope, &sql, &[])
+        })?;
+        let mut rows = vec![row![ALL_TENANTS, id, 0_i64, now, size]];
+        let mut bytes = 0;
+        for row in found {
+            bytes += row.int(2)?;
+            rows.push(row![
+                &*row_name(row.text(0)?),
+                id,
+                0_i64,
+                key::time(row.key(1)?),
+                row.int(2)?
+            ]);
+        }
+        let clear = format!("{FORGET_PARTITION} AND measure = 0");
+        let statements = [
+            (&*clear, vec![row![id]]),
+            (PUT, rows),
+            (RAISE, vec![row![ALL_TENANTS, id, 1_i64, 0_i64, bytes]]),
+        ];
+        self.transact(Access::Exclusive, |database, _| {
+            database.write(Scope::Catalog, &statements)
+        })
+    }
+
+    /// Returns the earliest cutoff that removes `bytes` of a tenant's records from a partition, if it has that many.
+    pub(super) fn cutoff_within(
+        &mut self,
+        partition: Partition,
+        tenant: &str,
+        bytes: u64,
+    ) -> Result<Option<u64>> {
+        let sql = format!(
+            "SELECT record FROM (SELECT record, sum(bytes) OVER (ORDER BY record) AS so_far FROM ({RECORDS}) AS records
+             WHERE tenant = $1) AS sums WHERE so_far >= $2 ORDER BY record LIMIT 1"
+        );
+        self.in_partition(partition.id, Access::Read, |database, scope| {
+            let last = database.query(scope, &sql, &row![tenant, bytes].0)?.pop();
+            last.map(|row| Ok(key::time(row.key(0)?) + 1)).transpose()
+        })
+    }
+
+    /// Advances cutoffs from their `previous` values. Each also becomes an erased range without a time of erasure, so that no
+    /// process stores the records again.
+    pub(super) fn advance_cutoffs(
+        &mut self,
+        cutoffs: &BTreeMap<&str, u64>,
+        previous: &HashMap<String, u64>,
+    ) -> Result<()> {
+        let latest = cutoffs.values().copied().max().unwrap_or(0);
+        let mut rows = vec![row![ALL_TENANTS, 0_i64, 0_i64, latest, 0_i64]];
+        let mut ranges = Vec::new();
+        let mut replaced = Vec::new();
+        for (&tenant, &cutoff) in cutoffs {
+            rows.push(row![&*row_name(tenant), 0_i64, 0_i64, cutoff, 0_i64]);
+            ranges.push(row![key::last_before(cutoff), Uuid::nil(), tenant, 0_i64]);
+            replaced.extend(
+                previous
+                    .get(tenant)
+                    .map(|time| row![key::last_before(*time), tenant]),
+            );
+        }
+        let statements = [
+            (
+                "DELETE FROM {erasures} WHERE (last_key, tenant) IN ({values}) AND erased_at = 0",
+                replaced,
+            ),
+            (ADD_ERASURE, ranges),
+            (RAISE, rows),
+        ];
+        self.transact(Access::Exclusive, |database, _| {
+            database.write(Scope::Catalog, &statements)
+        })
+    }
+
+    /// Returns whether another process is trimming. This only saves work, because concurrent trimming is safe.
+    pub(super) fn is_being_trimmed(&mut self, now: u64) -> Result<bool> {
+        let sql = "SELECT start FROM {counts} WHERE tenant = $1 AND slot = 0 AND measure = 1 AND start BETWEEN $2 AND $3";
+        let recent = row![ALL_TENANTS, now.saturating_sub(TURN), now + TURN];
+        Ok(!self.read_activity(sql, &recent)?.is_empty())
+    }
+
+    /// Records that this process is trimming at the time `at`, or that it has finished.
+    pub(super) fn set_trimming(&mut self, at: Option<u64>) -> Result<()> {
+        let statements = [(
+            PUT,
+            vec![row![ALL_TENANTS, 0_i64, 1_i64, at.unwrap_or(0), 0_i64]],
+        )];
+        self.transact(Access::Write, |database, _| {
+            database.write(Scope::Catalog, &statements)
+        })
+    }
+}

@@ -1,0 +1,138 @@
+//! Tests the tenants' shares and retentions, and the erasure of notifications.
+
+use hookgate_process::clock::ManualClock;
+
+use super::*;
+use crate::store::trim::TrimLimits;
+
+const SMALL: Retention = Retention {
+    max_size: 8 << 20,
+    ..RETENTION
+};
+
+fn sample(source: &'static str, after: u64, size: usize) -> Sample {
+    let mut body = vec![0; size];
+    fastrand::fill(&mut body);
+    Sample {
+        source,
+        body,
+        key: Some("k"),
+        ..Sample::new(&after.to_string(), after)
+    }
+}
+
+/// Maintains the store as a recorder does, and returns its size. The tenant `brief` has a retention of one day.
+fn trim(store: &mut HistoryStore, retention: Retention, after: u64) -> u64 {
+    let tenants = [("brief".to_owned(), Duration::from_millis(DAY))].into();
+    let limits = TrimLimits {
+        retention,
+        tenants,
+        is_urgent: true,
+    };
+    store
+        .maintain_within(retention, u64::MAX, START + after)
+        .unwrap();
+    store
+        .trim(&limits, &*ManualClock::at(START + after + 1))
+        .unwrap();
+    store
+        .maintain_within(retention, u64::MAX, START + after)
+        .unwrap()
+        .size
+}
+
+fn notification(id: &str, source: &'static str, after: u64, body: &Value) -> Record {
+    Sample {
+        source,
+        body: body.to_string().into(),
+        ..Sample::new(id, after)
+    }
+    .record()
+}
+
+contract! {
+    fn only_the_tenant_above_its_share_loses_events_and_is_told(site) {
+        let mut store = site.store();
+        let mut first = None;
+        for at in (0..100).step_by(10) {
+            let quiet = sample("quiet/a", at, 10);
+            let attempt = quiet.step(1, StepKind::Delivered, "app", "thanks");
+            store.write(&[quiet.record(), attempt, Record::Delivery(quiet.redelivery(at + 1, 429)), sample("busy/a", at + 2, 1_200_000).record()]).unwrap();
+            first.get_or_insert_with(|| json!(timelines(&mut store, "0")));
+            assert!(trim(&mut store, SMALL, at + 3) <= SMALL.max_size);
+        }
+        let quiet = Filter { key: Some("k".into()), ..Filter::for_tenant("quiet") };
+        assert_eq!((ids(&mut store, &quiet).len(), store.removed_period(&quiet).unwrap()), (10, None));
+        assert_eq!(Some(json!(timelines(&mut store, "0"))), first);
+
+        store.write(&[sample("busy/a", 2, 10).record()]).unwrap();
+        let busy = store.search(&Filter::for_tenant("busy"), Order::NewestFirst, None, 99).unwrap();
+        let kept = busy.events.len();
+        assert!((4..7).contains(&kept) && busy.events[0].id == "92", "{kept}");
+        assert_eq!(busy.removed, Some(RemovedPeriod { before: busy.events[kept - 1].received_at - 9, is_early: true }));
+        assert_eq!(store.partition_count(), kept + 2);
+        assert_eq!(store.tenant_usage("busy").unwrap().bytes / 1_200_000, kept as u64);
+    }
+
+    fn rejections_count_and_a_mixed_partition_shrinks(site) {
+        let mut store = site.store();
+        let mut records = vec![sample("quiet/a", 0, 2_000_000).record()];
+        for at in 1..=20 {
+            let rejected = sample("busy/a", at, 400_000);
+            let delivery = rejected.redelivery(at, 401);
+            records.push(Record::Delivery(DeliveryRecord { rejection: rejected.body, ..delivery }));
+        }
+        store.write(&records).unwrap();
+        let size = trim(&mut store, SMALL, 30);
+        assert!((6 << 20..=SMALL.max_size).contains(&size), "{size}");
+        assert_eq!(["0", "1", "20"].map(|id| timelines(&mut store, id).len()), [1, 0, 1]);
+        store.erase_tenant("busy", START + 40, drop).unwrap();
+        assert!(trim(&mut store, SMALL, 50) < 3 << 20);
+    }
+
+    fn a_tenants_own_retention_removes_only_its_expired_events(site) {
+        let mut store = site.store();
+        store.write(&[sample("brief/a", 0, 9), sample("acme/a", 1, 9), sample("brief/a", DAY, 9)].map(|event| event.record())).unwrap();
+        trim(&mut store, RETENTION, DAY + DAY / 2);
+        assert_eq!(ids(&mut store, &Filter::default()), ["1".to_owned(), DAY.to_string()]);
+        let is_told = |since| store.removed_period(&Filter { since, ..Filter::for_tenant("brief") }).unwrap().is_some();
+        assert_eq!([None, Some(START), Some(START + DAY)].map(is_told), [true, true, false]);
+    }
+
+    fn only_finished_replays_expire(site) {
+        let mut store = site.store();
+        let request = ReplayRequest { filter: Filter::for_tenant("acme"), ..ReplayRequest::default() };
+        let [finished, _] = [0, 1].map(|_| store.create_replay(&request, START).unwrap());
+        let job = store.replay(finished).unwrap().unwrap();
+        let (lease, _) = store.take_replay(&job, START).unwrap().unwrap();
+        store.finish_replay(lease, START).unwrap();
+        for (days, expected) in [(29, 2), (31, 1)] {
+            trim(&mut store, RETENTION, days * DAY);
+            assert_eq!(store.tenant_replays("acme", u64::MAX, 9).unwrap().len(), expected);
+        }
+        assert_eq!(store.replay(finished).unwrap(), None);
+    }
+
+    fn erasing_reaches_earlier_and_later_notifications(site) {
+        const GLOBAL: &str = "_hookgate/_hookgate";
+        let mut store = site.store();
+        let event = Sample::new("a", 0);
+        let parked = |tenant, id| json!({ "tenant": tenant, "source": "orders", "event_id": id, "error": "quoted" });
+        let failing = json!({ "destination": "shared", "error": "quoted" });
+        store.write(&[
+            event.record(),
+            event.step(1, StepKind::Failed, "shared", "quoted"),
+            notification("failing", GLOBAL, 1, &failing),
+            notification("own", "acme/_hookgate", 2, &parked("acme", "a")),
+            notification("global", GLOBAL, 3, &parked("acme", "a")),
+            notification("other event", GLOBAL, 4, &parked("acme", "b")),
+            notification("other tenant", GLOBAL, 5, &parked("other", "a")),
+            notification("other failure", GLOBAL, 5000, &failing),
+        ]).unwrap();
+        assert_eq!(store.erase_event("a", &Filter::default(), START + 6000).unwrap(), 1);
+        store.write(&[notification("later", GLOBAL, 7000, &parked("acme", "a"))]).unwrap();
+        assert_eq!(ids(&mut store, &Filter::default()), ["other event", "other tenant", "other failure"]);
+        store.erase_tenant("acme", START + 8000, drop).unwrap();
+        assert_eq!(ids(&mut store, &Filter::default()), ["other tenant", "other failure"]);
+    }
+}

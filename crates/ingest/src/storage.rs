@@ -1,0 +1,348 @@
+//! Accounts for the space that each tenant uses, and enforces `max_stored` and the shares of local disks. It does no I/O.
+//!
+//! `max_stored` applies to measured sizes, so events that are delivered at once never count. A disk can fill up between two
+//! measurements, and a queued event grows when it is copied to its backlogs. So each event reserves the most disk space that
+//! it can need, until a measurement no longer finds it in the queue.
+//!
+//! Once less than a quarter of a disk is free and unreserved, no tenant may use more than is left. That stops the largest
+//! tenant first, and each further one leaves half of the rest.
+
+use std::collections::HashMap;
+use std::sync::atomic::AtomicBool;
+use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
+
+use hookgate_backend::queue::TenantId;
+use tokio::sync::Notify;
+
+use crate::outcome::OverloadLimit;
+use crate::tenants::TenantLimits;
+
+/// The parking file rounds the size of an entry up to a power of two.
+const PARKING_GROWTH: u64 = 2;
+
+/// The free space from which the stores begin to reject all events, in bytes. On a small disk it is a tenth of the size.
+const UNUSABLE: u64 = 32 << 20;
+
+/// The usage up to which a tenant is not the cause of a full disk, in bytes. On a small disk it is 1/128 of the size.
+const MIN_SHARE: u64 = 4 << 20;
+
+/// The facts about the configuration that the shares depend on.
+pub trait TenantFacts: Send + Sync {
+    /// Returns an upper bound on the number of backlogs that one event of a tenant can enter.
+    fn fan_out(&self, tenant: &str) -> u64;
+
+    /// Returns whether there are several tenants. A gateway's only tenant has nobody to leave room for.
+    fn has_several_tenants(&self) -> bool;
+}
+
+/// A local file system.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Disk {
+    /// The size in bytes.
+    pub total: u64,
+    /// The free space in bytes.
+    pub free: u64,
+    /// Whether it has the embedded queue.
+    pub has_queue: bool,
+    /// Whether it has the parking file.
+    pub has_parking: bool,
+    /// Whether it has the payload store.
+    pub has_payloads: bool,
+}
+
+impl Disk {
+    /// Returns the space that is free, unreserved and above the level at which the stores stop.
+    fn usable(self, reserved: u64) -> u64 {
+        self.free
+            .saturating_sub(reserved + UNUSABLE.min(self.total / 10))
+    }
+
+    /// Returns the space that can be used before shares apply.
+    fn unshared(self, reserved: u64) -> u64 {
+        self.free.saturating_sub(reserved + self.total / 4)
+    }
+
+    /// Returns the share of any tenant, even if others have reserved the whole disk.
+    fn min_share(self) -> u64 {
+        MIN_SHARE.min(self.total / 128).max(self.usable(0) / 32)
+    }
+}
+
+/// A tenant's data outside the parking store, in bytes.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct LocalUsage {
+    /// The messages in the embedded queue.
+    pub queued: u64,
+    /// The spilled events.
+    pub spilled: u64,
+    /// The large bodies in a directory that no consumer has fetched.
+    pub queued_bodies: u64,
+    /// The large bodies in a directory that only wait for their removal.
+    pub fetched_bodies: u64,
+}
+
+/// The measured usage of one tenant.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct MeasuredUsage {
+    /// The number of events in backlogs.
+    pub waiting_events: u64,
+    /// The number of parked events.
+    pub parked_events: u64,
+    /// The size of both in bytes, with their large bodies.
+    pub parking_bytes: u64,
+    /// The other data.
+    pub local: LocalUsage,
+}
+
+impl MeasuredUsage {
+    /// Returns the bytes that count against `max_stored`.
+    pub fn stored(&self) -> u64 {
+        self.parking_bytes + self.local.queued_bodies + self.local.spilled
+    }
+
+    fn on(&self, disk: Disk) -> u64 {
+        let LocalUsage {
+            queued,
+            spilled,
+            queued_bodies,
+            fetched_bodies,
+        } = self.local;
+        u64::from(disk.has_queue) * queued
+            + u64::from(disk.has_parking || disk.has_payloads) * self.parking_bytes
+            + u64::from(disk.has_payloads) * (spilled + queued_bodies + fetched_bodies)
+    }
+}
+
+/// The bytes that a new event adds.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct SpaceRequest {
+    pub message: u64,
+    pub payload: u64,
+    /// The spill does not count for such an event, because it could otherwise never drain.
+    pub is_from_spill: bool,
+}
+
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+struct AdmittedBytes {
+    messages: u64,
+    payloads: u64,
+}
+
+#[derive(Clone, Copy, Default)]
+struct TenantAccount {
+    measured: MeasuredUsage,
+    /// The events that the running measurement will include, and the later ones.
+    earlier: AdmittedBytes,
+    recent: AdmittedBytes,
+    fan_out: u64,
+}
+
+impl TenantAccount {
+    /// Returns the size of the backlog entries that the events in the queue can become.
+    fn expected_entries(&self) -> u64 {
+        (self.measured.local.queued + self.earlier.messages + self.recent.messages)
+            * self.fan_out.max(1)
+    }
+
+    fn unmeasured_payloads(&self) -> u64 {
+        self.earlier.payloads + self.recent.payloads
+    }
+
+    fn reserved_on(&self, disk: Disk) -> u64 {
+        u64::from(disk.has_queue) * (self.earlier.messages + self.recent.messages)
+            + u64::from(disk.has_parking) * self.expected_entries() * PARKING_GROWTH
+            + u64::from(disk.has_payloads) * self.unmeasured_payloads()
+    }
+}
+
+#[derive(Default)]
+struct LedgerState {
+    accounts: HashMap<TenantId, TenantAccount>,
+    /// Each disk with the sum of its reservations.
+    disks: Vec<(Disk, u64)>,
+}
+
+/// The space that each tenant uses or has reserved.
+#[derive(Default)]
+pub struct StorageLedger {
+    state: Mutex<LedgerState>,
+    /// Disks are not shared until this is set.
+    pub facts: OnceLock<Box<dyn TenantFacts>>,
+    /// Notified when an event arrives near a limit, so that the next measurement should come early.
+    pub near_limit: Notify,
+    /// Whether the figures lack the parking store, because it cannot be read.
+    pub is_incomplete: AtomicBool,
+}
+
+impl StorageLedger {
+    fn state(&self) -> MutexGuard<'_, LedgerState> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn shares_disks(&self) -> bool {
+        self.facts
+            .get()
+            .is_some_and(|facts| facts.has_several_tenants())
+    }
+
+    /// Reserves space for an event, or returns the limit that forbids it.
+    pub(crate) fn admit(
+        &self,
+        tenant: &str,
+        limits: &TenantLimits,
+        request: SpaceRequest,
+    ) -> Result<(), OverloadLimit> {
+        let id = TenantId::named(tenant);
+        let LedgerState { accounts, disks } = &mut *self.state();
+        let account = accounts.entry(id).or_default();
+        let mut after = *account;
+        if after.recent == AdmittedBytes::default() {
+            after.fan_out = self.facts.get().map_or(1, |facts| facts.fan_out(tenant));
+        }
+        after.recent.messages += request.message;
+        after.recent.payloads += request.payload;
+        let mut measured = after.measured;
+        if request.is_from_spill {
+            measured.local.spilled = 0;
+        }
+        if let Some(max) = limits.max_stored
+            && measured.stored() + after.expected_entries() + after.unmeasured_payloads() >= max
+        {
+            self.near_limit.notify_waiters();
+            if measured.stored() >= max {
+                return Err(OverloadLimit::Stored);
+            }
+        }
+        let reserved_after = |disk, reserved: u64| {
+            (reserved + after.reserved_on(disk)).saturating_sub(account.reserved_on(disk))
+        };
+        for &(disk, before) in &*disks {
+            let reserved = reserved_after(disk, before);
+            let used = measured.on(disk) + after.reserved_on(disk);
+            if used > disk.usable(reserved) / 2 {
+                self.near_limit.notify_waiters();
+            }
+            let exceeds_share =
+                disk.unshared(reserved) == 0 && used > disk.usable(reserved).max(disk.min_share());
+            if reserved > before && exceeds_share && self.shares_disks() {
+                return Err(OverloadLimit::Disk);
+            }
+        }
+        for (disk, reserved) in disks {
+            *reserved = reserved_after(*disk, *reserved);
+        }
+        *account = after;
+        Ok(())
+    }
+
+    /// Like [`Self::admit`], for a write to the spill. Returns the maximum size of the tenant's spill, and the limit that sets it.
+    pub(crate) fn admit_to_spill(
+        &self,
+        tenant: &str,
+        limits: &TenantLimits,
+        size: u64,
+    ) -> Result<(u64, OverloadLimit), OverloadLimit> {
+        self.admit(
+            tenant,
+            limits,
+            SpaceRequest {
+                payload: size,
+                ..SpaceRequest::default()
+            },
+        )?;
+        let usage = self.usage(tenant);
+        let max_spill = limits.max_spill.unwrap_or(u64::MAX);
+        let remaining = limits
+            .max_stored
+            .map(|max| max.saturating_sub(usage.stored() - usage.local.spilled));
+        Ok(match remaining {
+            Some(remaining) if remaining < max_spill => (remaining, OverloadLimit::Stored),
+            _ => (max_spill, OverloadLimit::Spill),
+        })
+    }
+
+    /// Returns a tenant's usage as of the latest measurements.
+    pub fn usage(&self, tenant: &str) -> MeasuredUsage {
+        self.state()
+            .accounts
+            .get(&TenantId::named(tenant))
+            .map(|account| account.measured)
+            .unwrap_or_default()
+    }
+
+    /// Returns the bytes that a tenant uses and could use on the disk where it is nearest to its share.
+    pub fn disk_share(&self, tenant: &str) -> Option<(u64, u64)> {
+        let usage = self.usage(tenant);
+        let share = |&(disk, _): &(Disk, u64)| {
+            let used = usage.on(disk);
+            let room = disk
+                .unshared(0)
+                .max(disk.usable(0).saturating_sub(used) / 2);
+            (used, (used + room).max(disk.min_share()))
+        };
+        let nearest = self
+            .state()
+            .disks
+            .iter()
+            .map(share)
+            .max_by_key(|(used, max)| used * 100 / max.max(&1));
+        nearest.filter(|_| self.shares_disks())
+    }
+
+    /// Replaces one part of every tenant's usage. `set` gets the default for a tenant that `values` lacks.
+    pub fn record<T: Default + Copy>(
+        &self,
+        values: &HashMap<String, T>,
+        set: impl Fn(&mut MeasuredUsage, T),
+    ) {
+        let accounts = &mut self.state().accounts;
+        for account in accounts.values_mut() {
+            set(&mut account.measured, T::default());
+        }
+        for (tenant, value) in values {
+            set(
+                &mut accounts
+                    .entry(TenantId::named(tenant))
+                    .or_default()
+                    .measured,
+                *value,
+            );
+        }
+    }
+
+    /// Marks the events whose reservations [`Self::end_measurement`] will release.
+    pub fn begin_measurement(&self) {
+        for account in self.state().accounts.values_mut() {
+            let recent = std::mem::take(&mut account.recent);
+            account.earlier.messages += recent.messages;
+            account.earlier.payloads += recent.payloads;
+        }
+    }
+
+    /// Records the local usage, and the free space that was read after it.
+    pub fn end_measurement(&self, local: &HashMap<TenantId, LocalUsage>, measured_disks: &[Disk]) {
+        let LedgerState { accounts, disks } = &mut *self.state();
+        for tenant in local.keys() {
+            accounts.entry(*tenant).or_default();
+        }
+        accounts.retain(|tenant, account| {
+            account.measured.local = local.get(tenant).copied().unwrap_or_default();
+            account.earlier = AdmittedBytes::default();
+            account.measured != MeasuredUsage::default()
+                || account.recent != AdmittedBytes::default()
+        });
+        let reserved = |disk| {
+            accounts
+                .values()
+                .map(|account| account.reserved_on(disk))
+                .sum()
+        };
+        *disks = measured_disks
+            .iter()
+            .map(|disk| (*disk, reserved(*disk)))
+            .collect();
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,111 @@
+//! Tests the limits on stored bytes.
+
+use super::*;
+
+const MIB: u64 = 1 << 20;
+
+const EVENT: SpaceRequest = SpaceRequest {
+    message: 250_000,
+    payload: 0,
+    is_from_spill: false,
+};
+
+/// The fan-out of the tenant `busy`.
+struct FanOut(u64);
+
+impl TenantFacts for FanOut {
+    fn fan_out(&self, tenant: &str) -> u64 {
+        if tenant == "busy" { self.0 } else { 1 }
+    }
+
+    fn has_several_tenants(&self) -> bool {
+        true
+    }
+}
+
+/// Records a measurement in which only `busy` has data, on a disk with all stores.
+fn measure(ledger: &StorageLedger, total: u64, parked: u64, local: LocalUsage) {
+    let free = total - PARKING_GROWTH * parked - local.queued - local.spilled;
+    let disk = Disk {
+        total,
+        free,
+        has_queue: true,
+        has_parking: true,
+        has_payloads: true,
+    };
+    ledger.begin_measurement();
+    ledger.record(&[("busy".to_owned(), parked)].into(), |usage, bytes| {
+        usage.parking_bytes = bytes;
+    });
+    ledger.end_measurement(&[(TenantId::named("busy"), local)].into(), &[disk]);
+}
+
+#[test]
+fn a_tenant_that_sends_at_any_speed_leaves_room_for_the_others() {
+    for (total, fan_out) in [(96 * MIB, 1), (96 * MIB, 20), (1024 * MIB, 100)] {
+        let ledger = StorageLedger::default();
+        ledger.facts.get_or_init(|| Box::new(FanOut(fan_out)));
+        let admit = |tenant| ledger.admit(tenant, &TenantLimits::default(), EVENT);
+        let mut local = LocalUsage::default();
+        let mut parked = 0;
+        for round in 0..12 {
+            // The worker lags behind.
+            if round % 3 == 0 {
+                parked += std::mem::take(&mut local.queued) * fan_out;
+            }
+            measure(&ledger, total, parked, local);
+            local.queued +=
+                (0..9999).filter(|_| admit("busy").is_ok()).count() as u64 * EVENT.message;
+            assert_eq!(
+                ["busy", "quiet"].map(admit),
+                [Err(OverloadLimit::Disk), Ok(())]
+            );
+        }
+        assert!((total / 2..=total / 4 * 3).contains(&(PARKING_GROWTH * parked)));
+        let (used, share) = ledger.disk_share("busy").unwrap();
+        assert!(used > share / 5 * 4);
+        measure(&ledger, total, 0, LocalUsage::default());
+        assert_eq!(admit("busy"), Ok(()));
+    }
+}
+
+#[test]
+fn the_spill_counts_against_max_stored_but_can_still_drain() {
+    let ledger = StorageLedger::default();
+    let limits = TenantLimits {
+        max_stored: Some(3 * MIB),
+        ..TenantLimits::default()
+    };
+    let admit = |is_from_spill| {
+        ledger.admit(
+            "busy",
+            &limits,
+            SpaceRequest {
+                is_from_spill,
+                ..EVENT
+            },
+        )
+    };
+    assert!(
+        (0..99).all(|_| admit(false).is_ok()),
+        "these events may be delivered at once"
+    );
+    measure(&ledger, 99 * MIB, MIB, LocalUsage::default());
+    assert_eq!(
+        ledger.admit_to_spill("busy", &limits, 1),
+        Ok((2 * MIB, OverloadLimit::Stored))
+    );
+    measure(
+        &ledger,
+        99 * MIB,
+        MIB,
+        LocalUsage {
+            spilled: 2 * MIB,
+            ..LocalUsage::default()
+        },
+    );
+    assert_eq!(
+        [false, true].map(admit),
+        [Err(OverloadLimit::Stored), Ok(())]
+    );
+}

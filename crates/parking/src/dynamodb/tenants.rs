@@ -1,0 +1,104 @@
+//! Measures and erases the data of tenants.
+
+use std::collections::BTreeSet;
+
+use futures_util::future::try_join_all;
+use hookgate_delivery::parking::backlog::record::KeyRecord;
+use hookgate_delivery::parking::backlog::store::BacklogStore as _;
+use hookgate_delivery::parking::erasure::AuditEraser;
+use hookgate_delivery::parking::usage::{KeyUsage, UsageByTenant};
+use hookgate_delivery::parking::{KEYS_PAGE, ParkingError};
+use tokio::sync::Mutex;
+
+use super::DynamoParking;
+use super::backlog_items::SHARDS;
+use super::record::{Item, as_text, primary_key, read, text};
+
+/// Adds an item of the index of parked keys, or of the index by age.
+fn add_item(item: &Item, usage: &mut UsageByTenant) -> Result<(), ParkingError> {
+    if let Some(record) = item.get("record").and_then(as_text) {
+        let record: KeyRecord = serde_json::from_str(record)?;
+        usage.add(&record.route.tenant, record.usage, false);
+    } else if let Some(stored) = item.get("usage").and_then(as_text) {
+        let (tenant, waiting): (String, KeyUsage) = serde_json::from_str(stored)?;
+        usage.add(&tenant, waiting, true);
+    }
+    Ok(())
+}
+
+impl DynamoParking {
+    pub(super) async fn sum_usage(&self) -> Result<UsageByTenant, ParkingError> {
+        let totals = self.overview().await?.totals;
+        let destinations: BTreeSet<_> = totals.into_keys().map(|(name, _)| name).collect();
+        let usage = Mutex::default();
+        try_join_all((0..SHARDS).map(|shard| self.add_shard(shard, &destinations, &usage))).await?;
+        Ok(usage.into_inner())
+    }
+
+    async fn add_shard(
+        &self,
+        shard: u8,
+        destinations: &BTreeSet<String>,
+        usage: &Mutex<UsageByTenant>,
+    ) -> Result<(), ParkingError> {
+        for name in destinations {
+            self.add_partition(&format!("oldest#{shard}#{name}"), usage)
+                .await?;
+        }
+        self.add_partition(&format!("parked#{shard}"), usage).await
+    }
+
+    async fn add_partition(
+        &self,
+        partition: &str,
+        usage: &Mutex<UsageByTenant>,
+    ) -> Result<(), ParkingError> {
+        let mut after = None::<String>;
+        loop {
+            let page = self
+                .items(self.partition_after(partition, after.as_deref()), KEYS_PAGE)
+                .await?;
+            let mut usage = usage.lock().await;
+            for item in &page {
+                add_item(item, &mut usage)?;
+            }
+            let Some(last) = page.get(KEYS_PAGE - 1) else {
+                return Ok(());
+            };
+            after = Some(read(last, "sk", as_text)?.to_owned());
+        }
+    }
+
+    pub(super) async fn erase_from_audit(&self, tenant: &str) -> Result<(), ParkingError> {
+        let mut eraser = AuditEraser::new(tenant);
+        let mut before = char::MAX.to_string();
+        loop {
+            let query = self
+                .partition("audit")
+                .key_condition_expression("pk = :pk AND sk < :before")
+                .expression_attribute_values(":before", text(&before))
+                .scan_index_forward(false);
+            let page = self.items(query, KEYS_PAGE).await?;
+            for item in &page {
+                read(item, "sk", as_text)?.clone_into(&mut before);
+                let stored = read(item, "record", as_text)?;
+                let Some(record) = eraser.erase(stored.as_bytes()) else {
+                    continue;
+                };
+                // The condition keeps the erasure of another tenant from being undone.
+                let update = self.update(
+                    primary_key("audit", &before),
+                    "SET #record = :erased",
+                    Some("#record = :stored"),
+                    [(":erased", text(record)), (":stored", text(stored))],
+                )?;
+                if self.transaction(vec![update]).await?.is_some() {
+                    return Err(self.broken("an audit record was modified concurrently"));
+                }
+            }
+            if page.len() < KEYS_PAGE {
+                return Ok(());
+            }
+        }
+    }
+}

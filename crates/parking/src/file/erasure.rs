@@ -1,0 +1,147 @@
+//! Erases the traces of a deleted tenant from the parking file.
+//!
+//! redb does not overwrite the pages that it frees, and a compaction leaves some of them. So the remaining rows are copied to a
+//! new file. A setting records that this is due, because a backup or a lack of space can delay it beyond a restart.
+
+use std::io;
+use std::os::unix::fs::MetadataExt as _;
+use std::sync::PoisonError;
+use std::time::{Duration, Instant};
+
+use hookgate_delivery::parking::ParkingError;
+use hookgate_delivery::parking::erasure::AuditEraser;
+use redb::{ReadTransaction, ReadableTable as _, TableDefinition, WriteTransaction};
+
+use super::FileParking;
+use super::backlog_tables::{
+    BACKLOG_DUE, BACKLOG_EVENTS, BACKLOG_KEYS, BACKLOG_OLDEST, BACKLOG_PARKED, BACKLOG_SETTINGS,
+    BACKLOG_TOTALS,
+};
+use super::database::ParkingFile;
+use super::space::used_bytes;
+use super::tables::{AUDIT, EVENTS, KEYS, PROGRESS};
+
+const REWRITE_DUE: &str = "erasure:due";
+
+const INTERVAL: Duration = Duration::from_secs(2);
+
+/// A rewrite is followed by a pause of this multiple of its duration, so that many deletions do not keep writes waiting.
+const PAUSE_FACTOR: u32 = 10;
+
+/// The additional pause after a failure.
+const RETRY_AFTER: Duration = Duration::from_secs(30);
+
+pub(super) fn erase(file: &ParkingFile, tenant: &str) -> Result<(), ParkingError> {
+    file.transact(|transaction| {
+        let mut audit = transaction.open_table(AUDIT)?;
+        let mut eraser = AuditEraser::new(tenant);
+        let mut erased = Vec::new();
+        for row in audit.iter()?.rev() {
+            let (number, record) = row?;
+            erased.extend(
+                eraser
+                    .erase(record.value())
+                    .map(|record| (number.value(), record)),
+            );
+        }
+        for (number, record) in erased {
+            audit.insert(number, record.as_bytes())?;
+        }
+        transaction
+            .open_table(BACKLOG_SETTINGS)?
+            .insert(REWRITE_DUE, "true")?;
+        Ok(())
+    })?;
+    rewrite_if_due(file)
+}
+
+/// Runs the rewrites that had to be delayed. Never returns.
+pub(super) async fn resume(parking: &FileParking) {
+    loop {
+        tokio::time::sleep(INTERVAL).await;
+        // The worker's polls report a store that cannot be read.
+        let _ = parking.run(rewrite_if_due).await;
+    }
+}
+
+fn rewrite_if_due(file: &ParkingFile) -> Result<(), ParkingError> {
+    let mut next_rewrite = file
+        .next_rewrite
+        .lock()
+        .unwrap_or_else(PoisonError::into_inner);
+    let started_at = Instant::now();
+    let is_due = file.read(|transaction| {
+        Ok(transaction
+            .open_table(BACKLOG_SETTINGS)?
+            .get(REWRITE_DUE)?
+            .is_some())
+    })?;
+    if !is_due || *next_rewrite > Some(started_at) {
+        return Ok(());
+    }
+    let result = expect_space(file).and_then(|()| file.rewrite(copy_tables));
+    let pause = started_at.elapsed() * PAUSE_FACTOR;
+    match result {
+        Ok(_) => *next_rewrite = Some(Instant::now() + pause),
+        Err(error) => {
+            tracing::warn!(target: "hookgate_consumer::work", %error, "a deleted tenant cannot be erased from the parking file's free space yet");
+            *next_rewrite = Some(Instant::now() + pause + RETRY_AFTER);
+        }
+    }
+    Ok(())
+}
+
+/// Fails unless the disk has room for a copy of the compacted file, and half as much for its other users.
+fn expect_space(file: &ParkingFile) -> Result<(), ParkingError> {
+    let used = file.read(used_bytes)?;
+    let disk = rustix::fs::statvfs(file.path()).map_err(|error| file.unusable(error.into()))?;
+    let size = file
+        .path()
+        .metadata()
+        .map_or(0, |metadata| metadata.blocks() * 512);
+    let free = disk
+        .f_bavail
+        .saturating_mul(disk.f_frsize)
+        .saturating_add(size.saturating_sub(used));
+    let needed = used + used / 2;
+    if disk.f_blocks > 0 && free < needed {
+        return Err(file.unusable(io::Error::other(format!(
+            "a copy needs {needed} bytes of free space"
+        ))));
+    }
+    Ok(())
+}
+
+fn copy_tables(from: &ReadTransaction, to: &WriteTransaction) -> Result<(), ParkingError> {
+    copy_table(AUDIT, from, to)?;
+    copy_table(EVENTS, from, to)?;
+    copy_table(KEYS, from, to)?;
+    copy_table(PROGRESS, from, to)?;
+    copy_table(BACKLOG_DUE, from, to)?;
+    copy_table(BACKLOG_EVENTS, from, to)?;
+    copy_table(BACKLOG_KEYS, from, to)?;
+    copy_table(BACKLOG_OLDEST, from, to)?;
+    copy_table(BACKLOG_PARKED, from, to)?;
+    copy_table(BACKLOG_SETTINGS, from, to)?;
+    copy_table(BACKLOG_TOTALS, from, to)?;
+    if from.list_tables()?.count() != to.list_tables()?.count() {
+        return Err(ParkingError::Database(
+            "the file has tables of a later release".into(),
+        ));
+    }
+    to.open_table(BACKLOG_SETTINGS)?.remove(REWRITE_DUE)?;
+    Ok(())
+}
+
+fn copy_table<K: redb::Key + 'static, V: redb::Value + 'static>(
+    table: TableDefinition<'_, K, V>,
+    from: &ReadTransaction,
+    to: &WriteTransaction,
+) -> Result<(), ParkingError> {
+    let mut copy = to.open_table(table)?;
+    for row in from.open_table(table)?.iter()? {
+        let (key, value) = row?;
+        copy.insert(key.value(), value.value())?;
+    }
+    Ok(())
+}

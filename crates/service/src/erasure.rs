@@ -1,0 +1,99 @@
+//! Erases deleted tenants from the embedded queue's files and from the payload store, once their messages have been consumed.
+//!
+//! Every gateway does this for its own stores, whichever process has finished the deletion.
+
+use std::collections::HashSet;
+use std::error::Error;
+use std::time::Duration;
+
+use hookgate_backend::queue::TenantId;
+use hookgate_ingest::pipeline::Gateway;
+use hookgate_ingest::spill::DAMAGED;
+use hookgate_payloads::SPILL;
+use hookgate_settings::Role;
+use hookgate_telemetry::target;
+use tokio::time::sleep;
+
+use super::Service;
+use super::backends::Backends;
+
+const POLL: Duration = Duration::from_secs(1);
+
+/// The pause after a failure.
+const RETRY: Duration = Duration::from_mins(1);
+
+/// Never returns. No store records an erasure, so a new process repeats those of all names that are still reserved.
+pub(super) async fn watch(service: &Service) {
+    let gateway = &service.gateway;
+    let Some(api) = service
+        .api
+        .as_ref()
+        .filter(|_| service.live.load().loaded.settings.role != Role::Worker)
+    else {
+        return std::future::pending().await;
+    };
+    let mut erased = HashSet::new();
+    loop {
+        sleep(POLL).await;
+        let mut deletions = api.follower.deletions(gateway.clock.wall_ms());
+        deletions.retain(|deletion| {
+            deletion.is_finished
+                && !erased.contains(&(deletion.tenant.clone(), deletion.reserved_until))
+        });
+        // Consumers of SQS that are not workers still get the tenant's messages, and need their bodies.
+        let can_erase = gateway.backend.consumed().is_some()
+            || service
+                .live
+                .load()
+                .loaded
+                .settings
+                .worker
+                .sections
+                .delivers();
+        deletions.retain(|deletion| can_erase && is_unused(gateway, &deletion.tenant));
+        let mut failure = None;
+        for deletion in deletions {
+            match erase(gateway, &deletion.tenant).await {
+                Ok(()) => _ = erased.insert((deletion.tenant, deletion.reserved_until)),
+                Err(error) => failure = Some((deletion.tenant, error)),
+            }
+        }
+        if let Some((tenant, error)) = failure {
+            tracing::warn!(target: target::MONITOR, tenant, %error, "the data of a deleted tenant cannot be removed yet");
+            sleep(RETRY).await;
+        }
+    }
+}
+
+/// Returns whether the file has not taken a tenant's name, and none of its events are spilled or in the embedded queue.
+fn is_unused(gateway: &Gateway<Backends>, tenant: &str) -> bool {
+    !gateway.tenants.load().is_in_file(tenant)
+        && !gateway.spill_by_tenant().contains_key(tenant)
+        && gateway.backend.consumed().is_none_or(|queue| {
+            !queue
+                .bytes_by_tenant()
+                .contains_key(&TenantId::named(tenant))
+        })
+}
+
+async fn erase(
+    gateway: &Gateway<Backends>,
+    tenant: &str,
+) -> Result<(), Box<dyn Error + Send + Sync>> {
+    if let Some(store) = &gateway.messages.payloads {
+        for object in store.list(&format!("{SPILL}{tenant}/")).await? {
+            if object.key.ends_with(DAMAGED) {
+                store.delete(&object.key).await?;
+            }
+        }
+        let deleted = store.delete_large(tenant).await;
+        // A gateway need not be allowed to delete these in S3, where the lifecycle rule then removes them.
+        if store.location().directory().is_some() {
+            deleted?;
+        }
+    }
+    if let Some(queue) = gateway.backend.consumed() {
+        queue.erase_deleted().await?;
+    }
+    Ok(())
+}

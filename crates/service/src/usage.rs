@@ -1,0 +1,114 @@
+//! Measures the space that each tenant uses, for the limits, the API, the metrics and the notifications.
+
+mod measure;
+mod report;
+
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::{Arc, OnceLock, Weak};
+
+use hookgate_control::{LimitUsage, Usage};
+use hookgate_ingest::pipeline::Gateway;
+use hookgate_ingest::storage::{StorageLedger, TenantFacts};
+use hookgate_ingest::tenants::TenantLimits;
+use hookgate_settings::{Role, Settings};
+use hookgate_worker::hosted::{ParkingHandle, WorkerInstance};
+use tokio::task::JoinSet;
+
+use super::Service;
+use super::backends::Backends;
+
+/// The percentage from which a tenant's share of a disk is shown. A smaller one says more about the other tenants.
+const DISK_SHOWN_FROM: u64 = 50;
+
+/// The gateway owns this value, so the references are weak.
+struct RunningTenants {
+    gateway: Weak<Gateway<Backends>>,
+    worker: Weak<OnceLock<WorkerInstance>>,
+}
+
+impl TenantFacts for RunningTenants {
+    fn fan_out(&self, tenant: &str) -> u64 {
+        let slot = self.worker.upgrade();
+        slot.as_deref()
+            .and_then(OnceLock::get)
+            .map_or(1, |worker| worker.fan_out(tenant) as u64)
+    }
+
+    fn has_several_tenants(&self) -> bool {
+        self.gateway
+            .upgrade()
+            .is_some_and(|gateway| gateway.tenants.load().quotas().nth(1).is_some())
+    }
+}
+
+/// The stores that the tasks read.
+#[derive(Clone)]
+struct UsageSources {
+    gateway: Arc<Gateway<Backends>>,
+    /// A reload can start the worker.
+    worker: Arc<OnceLock<WorkerInstance>>,
+    remote_parking: Option<ParkingHandle>,
+}
+
+impl UsageSources {
+    fn ledger(&self) -> &StorageLedger {
+        &self.gateway.pressure.storage
+    }
+
+    fn parking(&self) -> Option<ParkingHandle> {
+        self.worker
+            .get()
+            .map(ParkingHandle::from_worker)
+            .or_else(|| self.remote_parking.clone())
+    }
+}
+
+/// Starts the tasks, which run until the result is dropped.
+pub(super) fn start(service: &Service, settings: &Settings) -> JoinSet<()> {
+    let sources = UsageSources {
+        gateway: Arc::clone(&service.gateway),
+        worker: Arc::clone(&service.worker.slot),
+        remote_parking: service.remote_parking.iter().flatten().next().cloned(),
+    };
+    let mut tasks = JoinSet::new();
+    if settings.role == Role::Worker {
+        tasks.spawn(measure::record_start(sources));
+        return tasks;
+    }
+    let facts = RunningTenants {
+        gateway: Arc::downgrade(&sources.gateway),
+        worker: Arc::downgrade(&sources.worker),
+    };
+    sources.ledger().facts.get_or_init(|| Box::new(facts));
+    sources
+        .ledger()
+        .is_incomplete
+        .store(sources.parking().is_none(), Relaxed);
+    tasks.spawn(measure::local_stores(
+        sources.clone(),
+        Arc::clone(&service.live),
+    ));
+    tasks.spawn(measure::shared_parking(sources.clone()));
+    tasks.spawn(report::watch(sources));
+    tasks
+}
+
+/// Returns a tenant's usage without that of the history.
+pub(super) fn of_tenant(ledger: &StorageLedger, tenant: &str, limits: &TenantLimits) -> Usage {
+    let measured = ledger.usage(tenant);
+    let usage = |used, limit| LimitUsage { used, limit };
+    let disk = ledger
+        .disk_share(tenant)
+        .map(|(used, share)| usage(used, Some(share)));
+    Usage {
+        backlog: usage(
+            measured.waiting_events + measured.parked_events,
+            limits.max_backlog,
+        ),
+        stored: usage(measured.stored(), limits.max_stored),
+        spill: usage(measured.local.spilled, limits.max_spill),
+        disk: disk.filter(|disk| disk.percent() >= DISK_SHOWN_FROM),
+        history: None,
+        is_complete: !ledger.is_incomplete.load(Relaxed),
+    }
+}

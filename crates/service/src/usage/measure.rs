@@ -1,0 +1,239 @@
+//! Reads the tenants' usage and the free disk space into the gateway's ledger.
+//!
+//! A shared parking store has a task of its own, so that its outage does not keep local space reserved.
+
+use std::collections::{BTreeMap, HashMap};
+use std::os::unix::fs::MetadataExt as _;
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
+
+use arc_swap::ArcSwap;
+use hookgate_backend::queue::TenantId;
+use hookgate_delivery::parking::backlog::store::BacklogStore;
+use hookgate_delivery::parking::usage::{UsageByTenant, UsageMeter};
+use hookgate_ingest::storage::{Disk, LocalUsage, StorageLedger};
+use hookgate_payloads::Directory;
+use hookgate_settings::Settings;
+use hookgate_telemetry::target;
+use tokio::task::spawn_blocking;
+use tokio::time::{Instant, sleep, timeout};
+
+use super::UsageSources;
+use crate::ActiveConfig;
+
+/// The usual pauses between two measurements.
+const LOCAL_PAUSE: Duration = Duration::from_secs(1);
+const SHARED_PAUSE: Duration = Duration::from_secs(5);
+
+/// A slow measurement is followed by a pause of this multiple of its duration, up to [`MAX_PAUSE`].
+const PAUSE_FACTOR: u32 = 30;
+const MAX_PAUSE: Duration = Duration::from_mins(1);
+
+/// The factor by which a pause is shorter while events arrive near a limit.
+const SPEED_UP: u32 = 5;
+
+/// The time that an admitted event gets to reach the queue before a measurement looks for it.
+const COMMIT_TIME: Duration = Duration::from_millis(200);
+
+/// The age from which the figures of a failing parking store are ignored.
+const STALE_AFTER: Duration = Duration::from_secs(30);
+
+struct ParkingReader {
+    meter: UsageMeter,
+    read_at: Instant,
+    is_failing: bool,
+}
+
+impl ParkingReader {
+    fn new(sources: &UsageSources) -> Self {
+        Self {
+            meter: UsageMeter::new(sources.gateway.clock.wall_ms()),
+            read_at: Instant::now(),
+            is_failing: false,
+        }
+    }
+
+    async fn read(&mut self, store: &dyn BacklogStore, ledger: &StorageLedger) {
+        let result = self.meter.measure(store).await;
+        let was_failing = std::mem::replace(&mut self.is_failing, result.is_err());
+        ledger.is_incomplete.store(self.is_failing, Relaxed);
+        let usage = match result {
+            Ok(usage) => usage,
+            Err(error) => {
+                if !was_failing {
+                    tracing::warn!(target: target::MONITOR, %error, "the tenants' use of the parking store cannot be measured");
+                }
+                // A file may be failing because its disk is full, which is no time to lift the limits.
+                if !store.is_shared() || self.read_at.elapsed() < STALE_AFTER {
+                    return;
+                }
+                UsageByTenant::default()
+            }
+        };
+        self.read_at = Instant::now();
+        ledger.record(&usage.0, |measured, parking| {
+            measured.parked_events = parking.parked_events;
+            measured.parking_bytes = parking.bytes;
+        });
+    }
+}
+
+/// Waits until the next measurement is due, after one that has taken `elapsed`. A single slow measurement may only have waited
+/// for a compaction, so the `previous` one must have been slow too.
+async fn pause(
+    ledger: &StorageLedger,
+    usual: Duration,
+    elapsed: Duration,
+    previous: &mut Duration,
+) {
+    let elapsed = elapsed.min(std::mem::replace(previous, elapsed));
+    let longest = (elapsed * PAUSE_FACTOR).clamp(usual, MAX_PAUSE);
+    let _ = tokio::join!(
+        sleep(elapsed.max(longest / SPEED_UP)),
+        timeout(longest, ledger.near_limit.notified())
+    );
+}
+
+/// Records from when parked events count. A worker does this for gateways that start later, or cannot write.
+pub(super) async fn record_start(sources: UsageSources) {
+    let mut meter = UsageMeter::new(sources.gateway.clock.wall_ms());
+    while let Some(parking) = sources.parking()
+        && meter.counted_since(&*parking.store()).await.is_err()
+    {
+        sleep(SHARED_PAUSE).await;
+    }
+}
+
+/// Measures a parking store in DynamoDB or PostgreSQL. Never returns.
+pub(super) async fn shared_parking(sources: UsageSources) {
+    let mut previous = Duration::ZERO;
+    let mut reader = ParkingReader::new(&sources);
+    loop {
+        let started_at = Instant::now();
+        let store = sources.parking().map(|parking| parking.store());
+        if let Some(store) = store.filter(|store| store.is_shared()) {
+            reader.read(&*store, sources.ledger()).await;
+        }
+        if reader.is_failing {
+            sleep(SHARED_PAUSE).await;
+        } else {
+            pause(
+                sources.ledger(),
+                SHARED_PAUSE,
+                started_at.elapsed(),
+                &mut previous,
+            )
+            .await;
+        }
+    }
+}
+
+/// Measures the other stores in the order in which events pass through them, so that none is missed. Never returns.
+pub(super) async fn local_stores(sources: UsageSources, live: Arc<ArcSwap<ActiveConfig>>) {
+    let ledger = sources.ledger();
+    let mut reader = ParkingReader::new(&sources);
+    let mut previous = Duration::ZERO;
+    let read_disks = || {
+        let active = live.load_full();
+        let has_worker = sources.worker.get().is_some();
+        spawn_blocking(move || disks(&active.loaded.settings, has_worker))
+    };
+    // The first measurement can be slow, and the shares must apply meanwhile.
+    ledger.end_measurement(&HashMap::new(), &read_disks().await.unwrap_or_default());
+    loop {
+        let started_at = Instant::now();
+        let copy = sources.clone();
+        let local = spawn_blocking(move || local_usage(&copy))
+            .await
+            .unwrap_or_default();
+        let store = sources.parking().map(|parking| parking.store());
+        if let Some(store) = store.filter(|store| !store.is_shared()) {
+            reader.read(&*store, ledger).await;
+        }
+        ledger.end_measurement(&local, &read_disks().await.unwrap_or_default());
+        pause(ledger, LOCAL_PAUSE, started_at.elapsed(), &mut previous).await;
+        ledger.begin_measurement();
+        sleep(COMMIT_TIME).await;
+    }
+}
+
+/// This function blocks.
+fn local_usage(UsageSources { gateway, .. }: &UsageSources) -> HashMap<TenantId, LocalUsage> {
+    let mut all = HashMap::<_, LocalUsage>::new();
+    for (tenant, bytes) in gateway.spill_by_tenant() {
+        all.entry(TenantId::named(tenant.as_str()))
+            .or_default()
+            .spilled = bytes;
+    }
+    if let Some(queue) = gateway.backend.consumed() {
+        for (tenant, bytes) in queue.bytes_by_tenant() {
+            all.entry(tenant).or_default().queued = bytes;
+        }
+    }
+    if let Some(store) = &gateway.messages.payloads
+        && let Some(directory) = store.location().directory()
+    {
+        // The clean-up reports a directory that cannot be read.
+        for body in Directory::new(directory)
+            .unshared_bodies()
+            .unwrap_or_default()
+        {
+            let usage = all.entry(TenantId::named(body.tenant())).or_default();
+            if body.is_fetched {
+                usage.fetched_bodies += body.size;
+            } else {
+                usage.queued_bodies += body.size;
+            }
+        }
+    }
+    all
+}
+
+/// Returns the file systems of the local stores. This function blocks.
+fn disks(settings: &Settings, has_worker: bool) -> Vec<Disk> {
+    let parking = settings
+        .worker
+        .sections
+        .parking_directory()
+        .filter(|_| has_worker);
+    let payloads = settings
+        .payloads
+        .as_ref()
+        .and_then(|store| store.directory());
+    let mut disks = BTreeMap::new();
+    if let Some(disk) = disk_of(settings.backend.queue_directory(), &mut disks) {
+        disk.has_queue = true;
+    }
+    if let Some(disk) = disk_of(parking.as_deref(), &mut disks) {
+        disk.has_parking = true;
+    }
+    if let Some(disk) = disk_of(payloads, &mut disks) {
+        disk.has_payloads = true;
+    }
+    disks.into_values().collect()
+}
+
+/// Adds a directory's file system to those that are known by their device, unless it reports no size.
+fn disk_of<'a>(
+    directory: Option<&Path>,
+    disks: &'a mut BTreeMap<u64, Disk>,
+) -> Option<&'a mut Disk> {
+    let existing = directory?
+        .ancestors()
+        .map(|path| path.join("."))
+        .find(|path| path.exists())?;
+    let space = rustix::fs::statvfs(&existing)
+        .ok()
+        .filter(|space| space.f_blocks > 0)?;
+    Some(
+        disks
+            .entry(existing.metadata().ok()?.dev())
+            .or_insert(Disk {
+                total: space.f_blocks.saturating_mul(space.f_frsize),
+                free: space.f_bavail.saturating_mul(space.f_frsize),
+                ..Disk::default()
+            }),
+    )
+}
