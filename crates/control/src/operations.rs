@@ -43,6 +43,8 @@ pub(crate) struct Control {
     /// The idle connections to the history, each with the version of its settings.
     idle_history: Mutex<Vec<(u64, HistoryStore)>>,
     recorded: Mutex<file_tenants::RecordedNames>,
+    /// Locked while the file's tenants are being recorded.
+    recording: Mutex<()>,
 }
 
 /// The time that one statement on the history may take.
@@ -61,6 +63,7 @@ impl Control {
             idle: Mutex::default(),
             idle_history: Mutex::default(),
             recorded: Mutex::default(),
+            recording: Mutex::default(),
         }
     }
 

@@ -7,25 +7,34 @@ use super::tenants::own_actor;
 use super::{Control, lock};
 use crate::error::Result;
 use crate::host::ControlSettings;
+use crate::store::file_tenants::FileNames;
 
 /// The names that this process has last recorded, and the settings from which they came.
 #[derive(Default)]
 pub(super) struct RecordedNames {
     settings: Weak<ControlSettings>,
-    names: BTreeSet<String>,
+    names: Option<BTreeSet<String>>,
 }
 
 impl Control {
     pub fn record_file_tenants(&self) -> Result<()> {
+        // Otherwise the names from before a reload could be recorded last, which would look like a removal.
+        let _recording = lock(&self.recording);
         let settings = self.host.settings();
-        let names = settings.file_tenants.keys().cloned().collect();
+        let current: BTreeSet<_> = settings.file_tenants.keys().cloned().collect();
         let before = lock(&self.recorded).names.clone();
+        let names = FileNames {
+            current: &current,
+            before: before.as_ref(),
+            is_shared: settings.location.directory().is_none(),
+            now: self.clock.wall_ms(),
+        };
         let revocation =
             |name: &str| self.audit(&own_actor(), "delete", Some(name), "tokens".into());
-        self.with_store(|store| store.put_file_tenants(&names, &before, revocation))?;
+        self.with_store(|store| store.put_file_tenants(&names, revocation))?;
         *lock(&self.recorded) = RecordedNames {
             settings: Arc::downgrade(&settings),
-            names,
+            names: Some(current),
         };
         Ok(())
     }

@@ -11,26 +11,67 @@ use super::ControlStore;
 use super::audit::AuditRecord;
 use crate::error::Result;
 
+/// How long a name keeps its credentials after a removal that is not certain. A gateway that still has the name records it
+/// again much sooner.
+const GRACE_PERIOD_MS: u64 = 60 * 60 * 1000;
+
 /// The state of a name that the file has defined.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum FileTenantState {
     Defined,
-    Removed,
+    /// The name loses its credentials if it returns at `final_at` or later.
+    Removed {
+        final_at: u64,
+    },
 }
 
 impl FileTenantState {
     /// Returns the value of the column `tenant`, which is not a valid name.
-    fn stored(self) -> &'static str {
+    fn stored(self) -> String {
         match self {
-            Self::Defined => ":defined",
-            Self::Removed => ":removed",
+            Self::Defined => ":defined".to_owned(),
+            Self::Removed { final_at } => format!(":removed:{final_at}"),
         }
     }
 
     fn from_stored(text: &str) -> Option<Self> {
-        [Self::Defined, Self::Removed]
-            .into_iter()
-            .find(|state| state.stored() == text)
+        if text == ":defined" {
+            return Some(Self::Defined);
+        }
+        let final_at = text.strip_prefix(":removed:")?.parse().ok()?;
+        Some(Self::Removed { final_at })
+    }
+}
+
+/// The tenants of one gateway's file. Other gateways may have other files, as during a rolling deployment.
+pub(crate) struct FileNames<'a> {
+    pub current: &'a BTreeSet<String>,
+    /// The names that this process has last recorded, or `None` at its start.
+    pub before: Option<&'a BTreeSet<String>>,
+    /// Whether the store is a database server, which other machines may use.
+    pub is_shared: bool,
+    pub now: u64,
+}
+
+impl FileNames<'_> {
+    fn had(&self, name: &str) -> bool {
+        self.before.is_some_and(|before| before.contains(name))
+    }
+
+    /// Returns the state that replaces an outdated one.
+    fn state_of(&self, name: &str, stored: Option<FileTenantState>) -> FileTenantState {
+        if self.current.contains(name) {
+            return FileTenantState::Defined;
+        }
+        let final_at = if self.had(name) || (self.before.is_none() && !self.is_shared) {
+            0
+        } else if stored.is_some() {
+            self.now + GRACE_PERIOD_MS
+        } else {
+            // A gateway of an earlier release may have the name, and would never record it.
+            u64::MAX
+        };
+        FileTenantState::Removed { final_at }
     }
 }
 
@@ -67,26 +108,30 @@ impl ControlStore {
                 );
             }
         }
-        states.retain(|name, state| *state != Some(state_in(in_file, name)));
+        states.retain(|name, state| match state {
+            Some(FileTenantState::Defined) => !in_file.contains(name),
+            Some(FileTenantState::Removed { .. }) => in_file.contains(name),
+            None => true,
+        });
         Ok(states)
     }
 
-    /// Stores which names are in the file. A removed name that returns loses its tokens and sessions, unless it is among the
-    /// names that this process had `before`: the process that reported its removal then had an older file.
+    /// Stores which names are in the file. A name that returns after its removal has become final loses its tokens and
+    /// sessions, unless this process has had it all the time.
     pub(crate) fn put_file_tenants(
         &self,
-        in_file: &BTreeSet<String>,
-        before: &BTreeSet<String>,
+        names: &FileNames<'_>,
         revocation: impl Fn(&str) -> AuditRecord,
     ) -> Result<()> {
-        if self.outdated_file_tenants(in_file)?.is_empty() {
+        if self.outdated_file_tenants(names.current)?.is_empty() {
             return Ok(());
         }
         let sql = "INSERT INTO {sessions} VALUES (':' || $1, $2, $3) ON CONFLICT (id) DO UPDATE SET tenant = $2";
         self.database.write(|| {
-            for (name, stored) in self.outdated_file_tenants(in_file)? {
-                if stored == Some(FileTenantState::Removed)
-                    && !before.contains(&name)
+            for (name, stored) in self.outdated_file_tenants(names.current)? {
+                if let Some(FileTenantState::Removed { final_at }) = stored
+                    && final_at <= names.now
+                    && !names.had(&name)
                     && self.tenant(&name)?.state.is_deleted()
                 {
                     if !self.tokens(Some(&name), "", 1)?.is_empty() {
@@ -94,20 +139,11 @@ impl ControlStore {
                     }
                     self.revoke_credentials(&name)?;
                 }
-                self.database.query(
-                    sql,
-                    &row![&*name, state_in(in_file, &name).stored(), i64::MAX].0,
-                )?;
+                let state = names.state_of(&name, stored).stored();
+                self.database
+                    .query(sql, &row![&*name, &*state, i64::MAX].0)?;
             }
             Ok(())
         })
-    }
-}
-
-fn state_in(in_file: &BTreeSet<String>, name: &str) -> FileTenantState {
-    if in_file.contains(name) {
-        FileTenantState::Defined
-    } else {
-        FileTenantState::Removed
     }
 }

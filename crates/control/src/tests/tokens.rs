@@ -21,6 +21,17 @@ contract! {
         process.expect(&old, "GET whoami", &json!({}), 401);
     }
 
+    fn a_gateway_with_another_file_revokes_tokens_only_after_a_grace_period(site) {
+        let other = site.start();
+        remove_from_file(site, &other);
+        let token = site.start().token(&json!({ "name": "n", "role": "tenant", "tenant": "in-file" }));
+        for (absence, status) in [(HOUR / 2, 200), (HOUR, 401)] {
+            other.api.record_file_tenants().unwrap();
+            site.clock.advance(absence);
+            site.start().expect(&token, "GET whoami", &json!({}), status);
+        }
+    }
+
     fn a_removed_tenant_of_the_file_is_inherited_only_on_request(site) {
         let process = site.start();
         let token = process.token(&json!({ "name": "n", "role": "tenant", "tenant": "in-file" }));
