@@ -39,11 +39,16 @@ impl Control {
         Ok(())
     }
 
-    /// Records the file's tenants, unless that has succeeded since the last reload. It may revoke credentials, so it comes
-    /// before any of a tenant are accepted or created.
-    pub fn ensure_file_tenants_recorded(&self) -> Result<()> {
+    /// Returns whether the file's tenants have been recorded since the last reload.
+    pub fn has_recorded_file_tenants(&self) -> bool {
         let current = Arc::downgrade(&self.host.settings());
-        if lock(&self.recorded).settings.ptr_eq(&current) {
+        lock(&self.recorded).settings.ptr_eq(&current)
+    }
+
+    /// Records the file's tenants, unless that has succeeded since the last reload. It may revoke credentials, so it comes
+    /// before those of a file's tenant are accepted or created.
+    pub fn ensure_file_tenants_recorded(&self) -> Result<()> {
+        if self.has_recorded_file_tenants() {
             return Ok(());
         }
         self.record_file_tenants()

@@ -148,7 +148,9 @@ impl Control {
 
     /// Returns the actor of a valid ticket.
     pub fn ticket_actor(&self, kind: TicketKind, ticket: &Ticket) -> ApiResult<Actor> {
-        if ticket.tenant.is_some() {
+        if let Some(tenant) = &ticket.tenant
+            && self.host.settings().file_tenants.contains_key(tenant)
+        {
             self.ensure_file_tenants_recorded()?;
         }
         if !self.counts_as_stored(

@@ -71,8 +71,15 @@ impl Control {
     /// Returns the actor of a stored token.
     pub fn authenticate(&self, digest: TokenDigest) -> ApiResult<Actor> {
         let unauthorized = |message| ApiError::new(StatusCode::UNAUTHORIZED, message);
-        self.ensure_file_tenants_recorded()?;
-        let found = self.with_store(|store| store.token_with(digest))?;
+        let is_in_file = |tenant: &String| self.host.settings().file_tenants.contains_key(tenant);
+        let was_recorded = self.has_recorded_file_tenants();
+        let mut found = self.with_store(|store| store.token_with(digest))?;
+        let owner = found.as_ref().and_then(|(token, _)| token.tenant.as_ref());
+        // Recording may revoke this token. It may also need a write, on which no other token should depend.
+        if !was_recorded && owner.is_some_and(is_in_file) {
+            self.ensure_file_tenants_recorded()?;
+            found = self.with_store(|store| store.token_with(digest))?;
+        }
         let (token, state) =
             found.ok_or_else(|| unauthorized("the token is unknown or has been revoked"))?;
         if token
@@ -81,10 +88,8 @@ impl Control {
         {
             return Err(unauthorized("the token has expired"));
         }
-        let is_usable = |tenant: &String| {
-            self.host.settings().file_tenants.contains_key(tenant)
-                || state.is_some_and(TenantState::is_enabled)
-        };
+        let is_usable =
+            |tenant: &String| is_in_file(tenant) || state.is_some_and(TenantState::is_enabled);
         if !token.tenant.as_ref().is_none_or(is_usable) {
             return Err(ApiError::forbidden(
                 "",
