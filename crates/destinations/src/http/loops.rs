@@ -4,6 +4,7 @@
 //! stores that header like any other, so the list also crosses tenants and installations. Counting hops alone would let an
 //! event with several looping destinations multiply at each of them.
 
+use std::collections::HashMap;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
@@ -32,7 +33,9 @@ const MARK_LENGTH: usize = 8;
 /// The loop detection of one destination.
 pub(super) struct LoopGuard {
     mark: String,
-    last_loop: Mutex<Option<Instant>>,
+    /// When a loop was last found, by tenant. A sender can forge a loop, which must not affect the other tenants of a global
+    /// destination.
+    last_loops: Mutex<HashMap<String, Instant>>,
 }
 
 /// Returns the marks with which an event has arrived. Any sender can set the header, so other text is ignored.
@@ -52,7 +55,7 @@ impl LoopGuard {
         let hash = digest(&SHA256, [authority, url.path()].concat().as_bytes());
         Self {
             mark: HEXLOWER.encode(&hash.as_ref()[..MARK_LENGTH / 2]),
-            last_loop: Mutex::default(),
+            last_loops: Mutex::default(),
         }
     }
 
@@ -70,13 +73,14 @@ impl LoopGuard {
             return Ok(());
         }
         let repeats = (1..hops).filter(|&hop| marks[..hop].contains(&marks[hop]));
-        let mut last_loop = self
-            .last_loop
+        let mut last_loops = self
+            .last_loops
             .lock()
             .unwrap_or_else(PoisonError::into_inner);
+        last_loops.retain(|_, found_at| found_at.elapsed() <= LOOP_MEMORY);
         if marks.contains(&self.mark.as_str()) && repeats.count() >= MAX_REPEATS {
-            *last_loop = Some(Instant::now());
-        } else if hops < MAX_HOPS && last_loop.is_none_or(|at| at.elapsed() > LOOP_MEMORY) {
+            last_loops.insert(event.tenant.to_owned(), Instant::now());
+        } else if hops < MAX_HOPS && !last_loops.contains_key(event.tenant) {
             return Ok(());
         }
         let reason = format!(
@@ -129,6 +133,19 @@ mod tests {
             });
             assert_eq!(requests.count(), passed, "{path:?}");
         }
+    }
+
+    #[test]
+    fn a_loop_does_not_stop_the_chains_of_other_tenants() {
+        let guard = guards(1).remove(0);
+        assert_eq!(forward(&guard, &format!("{0}.{0}", guard.mark)), None);
+        let message = sample("a", "e2", 2).whole();
+        let mut event = Received::read(&message).unwrap();
+        let chain = (header::VIA.into(), "00000001.00000002".into());
+        event.context.headers.push(chain);
+        assert!(guard.check(&event).is_err());
+        event.tenant = "globex";
+        assert!(guard.check(&event).is_ok());
     }
 
     #[test]
