@@ -56,11 +56,19 @@ impl From<MaskedText> for String {
 pub struct Masker(SecretSet);
 
 impl Masker {
-    /// Adds a secret, also in base64 and hexadecimal. Of a value such as `Bearer TOKEN`, the token alone is added too.
+    /// Adds a secret, also in base64 and hexadecimal. Of a value such as `Bearer TOKEN` or `key=TOKEN`, the token alone is
+    /// added too, and so is base64 without its padding.
     pub fn add_secret(&mut self, secret: &[u8]) {
         let words = secret.split(|byte| *byte == b' ').skip(1);
         let words = words.filter(|word| word.len() >= MIN_LENGTH);
-        for part in words.chain([secret.trim_ascii(), secret]) {
+        let fields = secret.split(|byte| b" \"',:;=".contains(byte));
+        let fields = fields.filter(|field| field.len() >= 2 * MIN_LENGTH);
+        let mut parts: Vec<_> = words
+            .chain(fields)
+            .chain([secret.trim_ascii(), secret])
+            .collect();
+        parts.dedup();
+        for part in parts {
             self.add_text(part);
             if part.len() >= MIN_LENGTH {
                 self.add_encodings(part);

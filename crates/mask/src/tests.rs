@@ -74,6 +74,18 @@ fn a_token_is_masked_within_base64_and_hexadecimal() {
 }
 
 #[test]
+fn a_token_is_masked_without_its_label_or_padding() {
+    for secret in [
+        "0123456789abcdef==",
+        "session=0123456789abcdef; lang=en",
+        "Token token=\"0123456789abcdef\"",
+    ] {
+        let masked = masker(secret).mask("session 0123456789abcdef has expired");
+        assert_eq!(&*masked, "session *** has expired", "{secret}");
+    }
+}
+
+#[test]
 fn no_part_remains_of_overlapping_secrets_or_of_one_at_the_limit() {
     let mut masker = masker("abcd");
     masker.add_secret(b"cdef");

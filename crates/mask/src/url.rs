@@ -4,18 +4,21 @@ use std::ops::Range;
 
 /// Returns whether the name of a query parameter or header suggests a credential.
 pub fn is_credential_name(name: &str) -> bool {
-    const PARTS: [&str; 12] = [
+    const PARTS: [&str; 15] = [
         "accesskey",
         "apikey",
         "authkey",
         "authorization",
         "cookie",
         "credential",
+        "functionskey",
         "hmac",
         "jwt",
         "passw",
+        "privatekey",
         "secret",
         "signature",
+        "subscriptionkey",
         "token",
     ];
     let name = name.replace(['-', '_'], "").to_ascii_lowercase();

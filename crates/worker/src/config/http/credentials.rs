@@ -81,6 +81,7 @@ pub(super) fn read(
         let at = at("secret_headers").then(name);
         if let Some(value) = secret(&at, Some(secret_ref), loader) {
             options.masker.add_secret(value.expose());
+            options.masker.add_basic_auth(value.expose());
             let added = add_header(options, raw, (name, value.expose()), true);
             loader.take(&at, added);
         }
