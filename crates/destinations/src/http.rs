@@ -305,6 +305,13 @@ impl Http {
                     masker.to_mut().add_signature(value);
                 }
             }
+            let query = event.and_then(|event| event.context.query.as_deref());
+            let pairs = query.unwrap_or_default().split('&');
+            for (name, value) in pairs.filter_map(|pair| pair.split_once('=')) {
+                if is_credential_name(name) {
+                    masker.to_mut().add_possible_secret(value.as_bytes());
+                }
+            }
             masker
         };
         response::classify_response(response, &self.statuses, masker, now(), capture).await

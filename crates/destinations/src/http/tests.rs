@@ -338,3 +338,15 @@ async fn a_request_shares_the_buffer_only_if_that_is_its_body() {
         assert_eq!(body.as_ptr() == message.body.as_ptr(), is_shared);
     }
 }
+
+#[tokio::test]
+async fn a_token_in_the_events_query_is_masked_in_the_error() {
+    let body = "ce-hookgatequery: token=of-the-provider&page=2";
+    let head = format!("400 Bad Request\r\ncontent-length: {}", body.len());
+    let http = scripted(&head, body, 1).await;
+    let message = sample("a", "e1", 1).whole();
+    let mut event = Received::read(&message).unwrap();
+    event.context.query = Some("token=of-the-provider&page=2".into());
+    let error = http.deliver(&event).await.unwrap_err().to_string();
+    assert!(error.contains("token=***&page=2"), "{error}");
+}
