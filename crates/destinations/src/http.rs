@@ -297,8 +297,7 @@ impl Http {
         let masker = || {
             let mut masker = Cow::Borrowed(&self.masker);
             if let Some(token) = token {
-                let token = token.header.as_bytes().strip_prefix(b"Bearer ");
-                masker.to_mut().add_secret(token.unwrap_or_default());
+                masker.to_mut().add_all(&token.masker);
             }
             for (name, value) in event.iter().flat_map(|event| &event.context.headers) {
                 if is_credential_name(name) {

@@ -122,6 +122,11 @@ impl Masker {
         );
     }
 
+    /// Adds the secrets of another masker, without encoding and hashing them again.
+    pub fn add_all(&mut self, other: &Self) {
+        self.0.insert_all(&other.0);
+    }
+
     /// A secret may itself contain something that looks like an escape.
     fn add_text(&mut self, text: &[u8]) {
         for level in unescape_levels(text) {
@@ -154,7 +159,7 @@ impl Masker {
         let margin = self.0.longest().max(64) * MAX_ESCAPE;
         let searched = &text.as_bytes()[..text.len().min(limit + margin)];
         let mut ranges: Vec<_> = unescape_levels(searched)
-            .flat_map(|level| self.find(&level))
+            .flat_map(|level| self.find(&level, limit))
             .collect();
         ranges.sort_unstable_by_key(|range| range.start);
         let mut masked = String::with_capacity(limit);
@@ -170,9 +175,9 @@ impl Masker {
         MaskedText(masked)
     }
 
-    /// Returns the positions of the credentials in the original text.
-    fn find(&self, level: &Unescaped) -> Vec<Range<usize>> {
-        let secrets = self.0.find(&level.bytes).into_iter();
+    /// Returns the positions of the credentials in the original text. Those that start after `limit` may be missing.
+    fn find(&self, level: &Unescaped, limit: usize) -> Vec<Range<usize>> {
+        let secrets = self.0.find(&level.bytes, limit).into_iter();
         let found = secrets.chain(url::credentials(&level.bytes));
         found.map(|range| level.original(range)).collect()
     }

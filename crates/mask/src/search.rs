@@ -59,12 +59,17 @@ impl SecretSet {
         }
     }
 
+    pub fn insert_all(&mut self, other: &Self) {
+        self.0.extend_from_slice(&other.0);
+        self.0.sort_unstable();
+    }
+
     pub fn longest(&self) -> usize {
         self.0.last().map_or(0, |secret| secret.length)
     }
 
-    /// Returns the longest match at each position.
-    pub fn find(&self, text: &[u8]) -> Vec<Range<usize>> {
+    /// Returns the longest match at each position before `limit`.
+    pub fn find(&self, text: &[u8], limit: usize) -> Vec<Range<usize>> {
         if self.0.is_empty() {
             return Vec::new();
         }
@@ -81,6 +86,6 @@ impl SecretSet {
                 found.is_ok().then_some(start..end)
             })
         };
-        (0..text.len()).filter_map(longest_at).collect()
+        (0..text.len().min(limit)).filter_map(longest_at).collect()
     }
 }

@@ -87,8 +87,9 @@ fn a_token_is_masked_without_its_label_or_padding() {
 
 #[test]
 fn no_part_remains_of_overlapping_secrets_or_of_one_at_the_limit() {
+    let other = masker("cdef");
     let mut masker = masker("abcd");
-    masker.add_secret(b"cdef");
+    masker.add_all(&other);
     masker.add_secret(b"");
     assert_eq!(&*masker.mask("(abcdef)"), "(***)");
     assert_eq!(&*masker.mask_start("(a%62cd) abcd", 3), "(***");

@@ -10,6 +10,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use data_encoding::BASE64;
 use hookgate_delivery::outcome::{Counting, FailedAttempt, Failure, FailureCause};
+use hookgate_mask::Masker;
 use hookgate_net::forward::AGENT;
 pub use hookgate_schema::ClientAuthentication;
 use http::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, USER_AGENT};
@@ -114,6 +115,7 @@ impl OAuth2Settings {
 pub(super) struct Token {
     /// The value of the `Authorization` header.
     pub header: HeaderValue,
+    pub masker: Masker,
     renew_at: Instant,
     expires_at: Instant,
 }
@@ -147,8 +149,11 @@ impl Token {
             .filter(|value| !value.is_zero())
             .unwrap_or(DEFAULT_LIFETIME)
             .min(MAX_LIFETIME);
+        let mut masker = Masker::default();
+        masker.add_secret(token.as_bytes());
         Ok(Self {
             header,
+            masker,
             renew_at: sent + lifetime * 3 / 4,
             expires_at: sent + lifetime,
         })
