@@ -129,7 +129,13 @@ impl TenantDocument {
             if let Some(length) = url[start..].rfind('@') {
                 let authority = url[start..].split(['/', '?']).next().unwrap_or_default();
                 if authority.contains([':', '@']) {
-                    url.replace_range(start..start + length, hookgate_mask::MASK);
+                    // After a `?`, the `@` may instead be part of the query, of which nothing must remain.
+                    let end = if url[start..start + length].contains('?') {
+                        url.len()
+                    } else {
+                        start + length
+                    };
+                    url.replace_range(start..end, hookgate_mask::MASK);
                 }
             }
             url.truncate(url.find('?').unwrap_or(url.len()));

@@ -25,6 +25,8 @@ fn shown<T: TenantObject>(actor: &Actor, object: T, managed_by: ManagedBy) -> Ou
     let mut outcome = Outcome::new(object, managed_by);
     if actor.role == Role::Tenant {
         outcome.value = for_tenant(&outcome.value);
+    } else if actor.role == Role::Viewer {
+        outcome.value.mask_for_viewer();
     }
     outcome
 }

@@ -58,6 +58,9 @@ pub(crate) trait TenantObject:
         Vec::new()
     }
 
+    /// Masks the credentials that are not among the object's secrets.
+    fn mask_for_viewer(&mut self) {}
+
     /// Fails if the object has a value that must not reach the host.
     fn check(&self) -> ApiResult<()> {
         Ok(())
@@ -103,6 +106,12 @@ impl TenantObject for SourceSettings {
 
     fn plugin(&self) -> Option<&str> {
         self.plugin.as_deref()
+    }
+
+    fn mask_for_viewer(&mut self) {
+        if let Some(url) = &mut self.public_url {
+            *url = hookgate_mask::MaskedText::new(url).into();
+        }
     }
 
     fn settle_expiry(&mut self, now: u64) -> ApiResult<()> {

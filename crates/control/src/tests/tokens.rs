@@ -128,3 +128,27 @@ fn failed_logins_are_limited_without_locking_out_a_valid_token() {
     site.clock.advance(Duration::from_mins(1));
     assert_eq!(["guess", &unused].map(status), [401, 200]);
 }
+
+#[test]
+fn a_viewer_gets_no_credential_of_a_public_url() {
+    let site = Site::sqlite();
+    let process = site.start();
+    let url = "https://me:hush@hooks.test:8443/in?to=a@b&token=hush";
+    let mut settings = Arc::into_inner(site.settings(&[KEY])).unwrap();
+    let table: toml::Table = format!("sources.mail.public_url = '{url}'")
+        .parse()
+        .unwrap();
+    settings.file_tenants = [("in-file".into(), TenantDocument::from_file(&table.into()))].into();
+    process.reload(settings.into());
+    process.tenant("acme");
+    let mut mail = source("a-secret-of-the-source");
+    mail["public_url"] = url.into();
+    let created = process.admin("PUT tenants/acme/sources/mail", &mail, 201);
+    assert_eq!(created["url"], url);
+    let viewer = process.token(&json!({ "name": "n", "role": "viewer" }));
+    for tenant in ["acme", "in-file"] {
+        let line = format!("GET tenants/{tenant}/sources/mail");
+        let shown = process.expect(&viewer, &line, &json!({}), 200).to_string();
+        assert!(shown.contains("***") && !shown.contains("hush"), "{shown}");
+    }
+}
