@@ -6,6 +6,7 @@
 //! | `{events}` and the other tables | The table, in the statement's partition if it is not a catalog table |
 //! | `{values}` | In [`Database::write`], the rows to insert |
 //! | `{key}` | In [`Database::write`], a comparison with the only value of each row |
+//! | `{row}` | In [`Database::write`], a comparison with all values of each row |
 //! | `{first_record}` | The lowest value of the binary column `record` in a group |
 //! | `{text}`, `{clustered}`, `{id}` | In the schema: the type of text, storage in key order, and the partition's id |
 

@@ -68,6 +68,7 @@ impl Postgres {
         expand(sql, |name| match name {
             "values" => format!("SELECT * FROM unnest({})", parameter_list(columns)),
             "key" => "= ANY($1)".into(),
+            "row" => format!("IN (SELECT * FROM unnest({}))", parameter_list(columns)),
             "text" => "TEXT COLLATE \"C\"".into(),
             "first_record" => "decode(min(encode(record, 'hex') COLLATE \"C\"), 'hex')".into(),
             "clustered" => String::new(),

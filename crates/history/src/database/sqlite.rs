@@ -70,6 +70,7 @@ pub(crate) fn translate(sql: &str, columns: usize) -> String {
     let expanded = expand(sql, |name| match name {
         "values" => format!("VALUES ({})", parameter_list(columns)),
         "key" => "= $1".into(),
+        "row" => format!("= ({})", parameter_list(columns)),
         "text" => "TEXT".into(),
         "first_record" => "min(record)".into(),
         "clustered" => "WITHOUT ROWID".into(),

@@ -11,7 +11,7 @@ use uuid::Uuid;
 use super::search::Filter;
 use super::timeline::Lookup;
 use super::{COMMAND_TIMEOUT, HistoryStore, notifications, usage};
-use crate::database::{Access, Database, Row, Scope, Value, row};
+use crate::database::{Access, Database, Row, Scope, row};
 use crate::error::{HistoryError, Result};
 use crate::key;
 
@@ -202,36 +202,65 @@ impl HistoryStore {
                 .map(|partition| partition.id);
             Ok(ids.find(|id| !visited.contains(id)))
         })? {
-            self.delete_until(id, tenant, last, |count| {
+            self.delete_until(id, &BTreeMap::from([(tenant, last)]), |count| {
                 erased += count;
                 progress(erased);
             })?;
-            self.delete_found(id, orphans, &[], &DELETE_STEPS)?;
+            let keys = self.in_partition(id, Access::Read, |database, scope| {
+                database.query(scope, orphans, &[])
+            })?;
+            self.delete_in_chunks(id, &keys, &DELETE_STEPS)?;
             self.finish_erasure(id)?;
             visited.insert(id);
         }
         Ok(erased)
     }
 
-    /// Deletes a tenant's records up to the key `last` from a partition. Calls `deleted` with each number of deleted events.
+    /// Deletes each tenant's records up to its last key from a partition. Calls `deleted` with each number of deleted events.
     pub(super) fn delete_until(
         &mut self,
         id: i64,
-        tenant: &str,
-        last: Uuid,
+        last_keys: &BTreeMap<&str, Uuid>,
         mut deleted: impl FnMut(u64),
     ) -> Result<()> {
-        let parameters = row![tenant, last].0;
-        let events = format!(
+        let sql = format!(
             "SELECT event FROM {{events}} WHERE tenant = $1 AND event <= $2 ORDER BY event LIMIT {CHUNK}"
         );
         let statements = [DELETE_STEPS, DELETE_EVENT].concat();
-        while let count @ 1.. = self.delete_found(id, &events, &parameters, &statements)? {
-            deleted(count);
+        // Tenants with few events share a transaction.
+        let mut events = Vec::new();
+        for (index, (&tenant, &last)) in last_keys.iter().enumerate() {
+            loop {
+                let found = self.in_partition(id, Access::Read, |database, scope| {
+                    database.query(scope, &sql, &row![tenant, last].0)
+                })?;
+                let has_more = found.len() == CHUNK;
+                events.extend(found);
+                let is_due = events.len() >= CHUNK || index + 1 == last_keys.len();
+                if is_due && !events.is_empty() {
+                    self.delete_in_chunks(id, &events, &statements)?;
+                    deleted(events.len() as u64);
+                    events.clear();
+                }
+                if !has_more {
+                    break;
+                }
+            }
         }
-        let deliveries = "SELECT delivery FROM {deliveries} WHERE tenant = $1 AND delivery <= $2";
-        self.delete_found(id, deliveries, &parameters, &[DELETE_DELIVERY])
-            .map(drop)
+        // No index has the tenants of the deliveries, so they are read once for all tenants.
+        let sql = "SELECT delivery, tenant FROM {deliveries} WHERE delivery <= $1";
+        let latest = last_keys.values().copied().max().unwrap_or_default();
+        let rows = self.in_partition(id, Access::Read, |database, scope| {
+            database.query(scope, sql, &row![latest].0)
+        })?;
+        let mut deliveries = Vec::new();
+        for row in rows {
+            let key = row.key(0)?;
+            if last_keys.get(row.text(1)?).is_some_and(|last| key <= *last) {
+                deliveries.push(row![key]);
+            }
+        }
+        self.delete_in_chunks(id, &deliveries, &[DELETE_DELIVERY])
     }
 
     /// Runs a transaction on a partition, unless retention has removed that.
@@ -256,23 +285,14 @@ impl HistoryStore {
         result
     }
 
-    /// Runs `statements` for the keys that a query returns, and returns their number.
-    fn delete_found(
-        &mut self,
-        id: i64,
-        query: &str,
-        parameters: &[Value],
-        statements: &[&str],
-    ) -> Result<u64> {
-        let keys = self.in_partition(id, Access::Read, |database, scope| {
-            database.query(scope, query, parameters)
-        })?;
+    /// Runs `statements` for these keys of a partition.
+    fn delete_in_chunks(&mut self, id: i64, keys: &[Row], statements: &[&str]) -> Result<()> {
         for chunk in keys.chunks(CHUNK) {
             self.in_partition(id, Access::Write, |database, scope| {
                 delete(database, scope, statements, chunk)
             })?;
         }
-        Ok(keys.len() as u64)
+        Ok(())
     }
 
     /// Deletes the terms that have no event, and removes the deleted rows from the disk.
@@ -282,12 +302,8 @@ impl HistoryStore {
         let terms = self.in_partition(id, Access::Read, |database, scope| {
             database.query(scope, &format!("SELECT DISTINCT term {orphans}"), &[])
         })?;
-        for chunk in terms.chunks(CHUNK) {
-            let sql = format!("DELETE {orphans} AND term {{key}}");
-            self.in_partition(id, Access::Write, |database, scope| {
-                delete(database, scope, &[&sql], chunk)
-            })?;
-        }
+        let sql = format!("DELETE {orphans} AND term {{key}}");
+        self.delete_in_chunks(id, &terms, &[&sql])?;
         let started = Instant::now();
         loop {
             match self.database.purge(id) {

@@ -215,11 +215,11 @@ impl HistoryStore {
             } = surveyed;
             let end = surveyed.next.map_or(u64::MAX, |next| next.start);
             let mut removed = Vec::new();
-            let mut affected = Vec::new();
+            let mut affected = BTreeMap::new();
             let mut kept_bytes = 0;
             for (tenant, portion) in &measured.tenants {
                 if survey.cutoff(tenant) > portion.oldest {
-                    affected.push(tenant.as_str());
+                    affected.insert(tenant.as_str(), key::last_before(survey.cutoff(tenant)));
                 }
                 if survey.cutoff(tenant) >= end {
                     removed.push(tenant.as_str());
@@ -239,14 +239,7 @@ impl HistoryStore {
                 let target = target.map(|target| target.partition);
                 self.move_records(&survey.catalog, *partition, target, &removed)?;
             } else if !affected.is_empty() {
-                for tenant in affected {
-                    self.delete_until(
-                        partition.id,
-                        tenant,
-                        key::last_before(survey.cutoff(tenant)),
-                        drop,
-                    )?;
-                }
+                self.delete_until(partition.id, &affected, drop)?;
                 self.finish_erasure(partition.id)?;
                 self.measure(partition.id, surveyed.size, now)?;
             } else if is_sparse {

@@ -41,12 +41,14 @@ const RAISE: &str = "INSERT INTO {counts} AS c {values} ON CONFLICT (tenant, slo
 const FORGET_PARTITION: &str =
     "DELETE FROM {counts} WHERE tenant >= ':' AND tenant < ';' AND slot {key}";
 
-/// The tenant, key and size of each event and delivery. The constants estimate the other columns and the indexes.
-const RECORDS: &str = "
+/// The tenant, key and size of each event. The constants estimate the other columns and the indexes.
+const EVENTS: &str = "
     SELECT tenant, event AS record, 400 + length(id) + length(provider_id) + length(subject) + 2 * length(kind)
         + coalesce((SELECT length(payload) FROM {payloads} p WHERE p.event = e.event), 0)
-        + coalesce((SELECT sum(150 + length(detail)) FROM {steps} s WHERE s.event = e.event), 0) AS bytes FROM {events} e
-    UNION ALL SELECT tenant, delivery, 200 + length(id) + length(rejection) FROM {deliveries}";
+        + coalesce((SELECT sum(150 + length(detail)) FROM {steps} s WHERE s.event = e.event), 0) AS bytes FROM {events} e";
+
+/// Like [`EVENTS`], for duplicates and rejections.
+const DELIVERIES: &str = "SELECT tenant, delivery AS record, 200 + length(id) + length(rejection) AS bytes FROM {deliveries}";
 
 /// A tenant's use of the history.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -226,8 +228,14 @@ impl HistoryStore {
 
     /// Measures a partition whose tables have `size` bytes, and stores the result.
     pub(super) fn measure(&mut self, id: i64, size: u64, now: u64) -> Result<()> {
+        // Each table is grouped by itself, because SQLite would otherwise sort all events in memory.
+        let [events, deliveries] = [EVENTS, DELIVERIES].map(|records| {
+            format!(
+                "SELECT tenant, {{first_record}} AS record, sum(bytes) AS bytes FROM ({records}) AS records GROUP BY tenant"
+            )
+        });
         let sql = format!(
-            "SELECT tenant, {{first_record}}, CAST(sum(bytes) AS BIGINT) FROM ({RECORDS}) AS records GROUP BY tenant"
+            "SELECT tenant, {{first_record}}, CAST(sum(bytes) AS BIGINT) FROM ({events} UNION ALL {deliveries}) AS sums GROUP BY tenant"
         );
         let found = self.in_partition(id, Access::Read, |database, scope| {
             database.query(scope, &sql, &[])
@@ -263,8 +271,8 @@ impl HistoryStore {
         bytes: u64,
     ) -> Result<Option<u64>> {
         let sql = format!(
-            "SELECT record FROM (SELECT record, sum(bytes) OVER (ORDER BY record) AS so_far FROM ({RECORDS}) AS records
-             WHERE tenant = $1) AS sums WHERE so_far >= $2 ORDER BY record LIMIT 1"
+            "SELECT record FROM (SELECT record, sum(bytes) OVER (ORDER BY record) AS so_far
+             FROM ({EVENTS} UNION ALL {DELIVERIES}) AS records WHERE tenant = $1) AS sums WHERE so_far >= $2 ORDER BY record LIMIT 1"
         );
         self.in_partition(partition.id, Access::Read, |database, scope| {
             let last = database.query(scope, &sql, &row![tenant, bytes].0)?.pop();
@@ -289,12 +297,12 @@ impl HistoryStore {
             replaced.extend(
                 previous
                     .get(tenant)
-                    .map(|time| row![key::last_before(*time), tenant]),
+                    .map(|time| row![key::last_before(*time), Uuid::nil(), tenant]),
             );
         }
         let statements = [
             (
-                "DELETE FROM {erasures} WHERE (last_key, tenant) IN ({values}) AND erased_at = 0",
+                "DELETE FROM {erasures} WHERE (last_key, first_key, tenant) {row} AND erased_at = 0",
                 replaced,
             ),
             (ADD_ERASURE, ranges),

@@ -99,6 +99,23 @@ contract! {
         assert_eq!([None, Some(START), Some(START + DAY)].map(is_told), [true, true, false]);
     }
 
+    fn tenants_that_expire_together_keep_their_later_records(site) {
+        let mut store = site.store();
+        let tenants = ["a", "b", "c"].map(|name| (name.to_owned(), Duration::from_millis(DAY))).into();
+        let limits = TrimLimits { retention: RETENTION, tenants, is_urgent: true };
+        for source in ["a/x", "b/x", "c/x", "kept/x"] {
+            for after in [0, DAY, 2 * DAY] {
+                let event = sample(source, after, 9);
+                store.write(&[event.record(), Record::Delivery(event.redelivery(after + 1, 429))]).unwrap();
+            }
+        }
+        for (days, expected) in [(1, 9), (2, 6)] {
+            store.trim(&limits, &*ManualClock::at(START + days * DAY + DAY / 2)).unwrap();
+            assert_eq!(ids(&mut store, &Filter::default()).len(), expected);
+            assert_eq!(store.tenant_rejections(None, None, Uuid::max(), 99).unwrap().len(), expected);
+        }
+    }
+
     fn only_finished_replays_expire(site) {
         let mut store = site.store();
         let request = ReplayRequest { filter: Filter::for_tenant("acme"), ..ReplayRequest::default() };
