@@ -103,7 +103,8 @@ pub(crate) trait Database: Send {
     }
 
     /// Returns the space of a partition's deleted rows to the file system, outside a transaction. Its id may change.
-    fn compact(&mut self, id: i64) -> Result<()>;
+    /// Returns `false` if another connection prevents that for now.
+    fn compact(&mut self, id: i64) -> Result<bool>;
 
     /// Returns the size to which the partitions can grow without crowding out other stores on the same disk.
     fn capacity(&mut self) -> Result<u64> {

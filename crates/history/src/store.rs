@@ -245,6 +245,16 @@ impl HistoryStore {
         self.database.partition_sizes().unwrap().len()
     }
 
+    /// In PostgreSQL, locks the first partition as `pg_dump` does, until the store is dropped.
+    pub(crate) fn start_reading(mut self) -> Self {
+        let database = &mut *self.database;
+        database.begin(Access::Read).unwrap();
+        let first = Partitions::read(database).unwrap().all()[0];
+        let sql = "SELECT count(*) FROM {events}";
+        database.query(first.scope(), sql, &[]).unwrap();
+        self
+    }
+
     /// Blocks all writers until the store is dropped.
     pub(crate) fn lock(mut self) -> Self {
         self.database.begin(Access::Exclusive).unwrap();

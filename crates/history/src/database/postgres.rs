@@ -171,7 +171,7 @@ impl Database for Postgres {
             .collect()
     }
 
-    fn compact(&mut self, id: i64) -> Result<()> {
+    fn compact(&mut self, id: i64) -> Result<bool> {
         let scope = Scope::Partition(id);
         for table in PARTITION_TABLES {
             // `VACUUM FULL` would keep the deleted rows while any older transaction is open in the database.
@@ -179,13 +179,15 @@ impl Database for Postgres {
                 "SET LOCAL lock_timeout = '500ms'; LOCK TABLE {{{table}}}; CREATE UNLOGGED TABLE {{kept_{table}}} AS TABLE {{{table}}};
                  TRUNCATE {{{table}}}; INSERT INTO {{{table}}} TABLE {{kept_{table}}}; DROP TABLE {{kept_{table}}}"
             );
-            in_scope(
-                scope,
-                self.connection.begin(&self.translate(scope, &sql, 0)),
-            )?;
+            match self.connection.begin(&self.translate(scope, &sql, 0)) {
+                Err(error) if error.has_code(&SqlState::LOCK_NOT_AVAILABLE) => {
+                    return self.roll_back().map(|()| false);
+                }
+                result => in_scope(scope, result)?,
+            }
             self.commit()?;
         }
-        Ok(())
+        Ok(true)
     }
 
     fn remove_partition(&mut self, id: i64) -> Result<()> {

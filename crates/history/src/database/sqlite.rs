@@ -386,12 +386,12 @@ impl Database for Sqlite {
         Ok(!is_busy)
     }
 
-    fn compact(&mut self, id: i64) -> Result<()> {
+    fn compact(&mut self, id: i64) -> Result<bool> {
         // A plain `VACUUM` would need the partition's size in memory or in a temporary directory, and again in the log.
         if !self.replace_with_copy(id, false)? {
             self.replace_with_copy(id, true)?;
         }
-        Ok(())
+        Ok(true)
     }
 
     fn capacity(&mut self) -> Result<u64> {

@@ -297,6 +297,13 @@ impl HistoryStore {
 
     /// Deletes the terms that have no event, and removes the deleted rows from the disk.
     pub(super) fn finish_erasure(&mut self, id: i64) -> Result<()> {
+        self.clean_up(id, COMMAND_TIMEOUT)?
+            .then_some(())
+            .ok_or(HistoryError::NotPurged)
+    }
+
+    /// Like [`Self::finish_erasure`], but returns `false` if readers keep the deleted rows on the disk beyond `timeout`.
+    pub(super) fn clean_up(&mut self, id: i64, timeout: Duration) -> Result<bool> {
         let orphans =
             "FROM {terms} AS t WHERE NOT EXISTS (SELECT 1 FROM {events} e WHERE e.event = t.event)";
         let terms = self.in_partition(id, Access::Read, |database, scope| {
@@ -307,10 +314,8 @@ impl HistoryStore {
         let started = Instant::now();
         loop {
             match self.database.purge(id) {
-                Ok(true) | Err(HistoryError::PartitionMissing(_)) => return Ok(()),
-                Ok(false) if started.elapsed() >= COMMAND_TIMEOUT => {
-                    return Err(HistoryError::NotPurged);
-                }
+                Ok(true) | Err(HistoryError::PartitionMissing(_)) => return Ok(true),
+                Ok(false) if started.elapsed() >= timeout => return Ok(false),
                 Ok(false) => pause(PURGE_INTERVAL),
                 Err(error) => return Err(error),
             }

@@ -3,7 +3,7 @@
 //! Each step starts from the stored state, so any process can continue it. Cutoffs advance for lack of space only when all
 //! earlier ones have had their effect on the size.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::time::Duration;
 
 use hookgate_process::clock::{Clock, millis};
@@ -25,6 +25,9 @@ const MAX_STEPS: usize = 100;
 
 /// The open partition is measured again after one millisecond for this many bytes, which bounds the cost of measuring.
 const MEASURED_BYTES_PER_MS: u64 = 1 << 10;
+
+/// How long trimming waits for readers, such as a backup. After that, a later checkpoint overwrites the deleted rows.
+const PURGE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The limits that [`HistoryStore::trim`] applies.
 pub(crate) struct TrimLimits {
@@ -138,18 +141,19 @@ impl HistoryStore {
             return Ok(0);
         }
         let mut evictions = 0;
+        let mut locked = HashSet::new();
         for step in 0..MAX_STEPS {
             let now = clock.wall_ms();
             self.set_trimming(Some(now))?;
             let survey = self.survey()?;
             if self.update_measurements(&survey, limits.retention, now, step == 0)?
-                || self.free_space(&survey, limits.retention, now)?
+                || self.free_space(&survey, limits.retention, now, &mut locked)?
             {
                 continue;
             }
             let mut cutoffs = survey.expired(limits, started_at);
             if cutoffs.is_empty() {
-                cutoffs = self.cutoffs_for_space(&survey, limits.retention)?;
+                cutoffs = self.cutoffs_for_space(&survey, limits.retention, &locked)?;
                 if cutoffs.is_empty() {
                     break;
                 }
@@ -205,8 +209,15 @@ impl HistoryStore {
         Ok(has_measured)
     }
 
-    /// Applies the cutoffs to one partition, or shrinks one. Returns `false` if none needs either.
-    fn free_space(&mut self, survey: &Survey, retention: Retention, now: u64) -> Result<bool> {
+    /// Applies the cutoffs to one partition, or shrinks one. Returns `false` if none needs either. `locked` collects
+    /// the partitions that a long reader, such as `pg_dump`, keeps from shrinking.
+    fn free_space(
+        &mut self,
+        survey: &Survey,
+        retention: Retention,
+        now: u64,
+        locked: &mut HashSet<i64>,
+    ) -> Result<bool> {
         for (index, surveyed) in survey.partitions.iter().enumerate() {
             let SurveyedPartition {
                 partition,
@@ -240,10 +251,13 @@ impl HistoryStore {
                 self.move_records(&survey.catalog, *partition, target, &removed)?;
             } else if !affected.is_empty() {
                 self.delete_until(partition.id, &affected, drop)?;
-                self.finish_erasure(partition.id)?;
+                self.clean_up(partition.id, PURGE_TIMEOUT)?;
                 self.measure(partition.id, surveyed.size, now)?;
-            } else if is_sparse {
-                self.database.compact(partition.id)?;
+            } else if is_sparse && !locked.contains(&partition.id) {
+                if !self.database.compact(partition.id)? {
+                    locked.insert(partition.id);
+                    continue;
+                }
                 self.transact(Access::Exclusive, |database, _| {
                     usage::forget(database, &[partition.id])
                 })?;
@@ -260,10 +274,15 @@ impl HistoryStore {
         &mut self,
         survey: &'a Survey,
         retention: Retention,
+        locked: &HashSet<i64>,
     ) -> Result<BTreeMap<&'a str, u64>> {
         let mut cutoffs = BTreeMap::new();
         // A recorder is about to close an open partition that is any larger. Until then, its tenants could not be charged.
         let counted_size = |surveyed: &SurveyedPartition| match surveyed.next {
+            // Removing further records would not free the space of those that have been deleted.
+            Some(_) if locked.contains(&surveyed.partition.id) => {
+                surveyed.size.min(surveyed.bytes())
+            }
             Some(_) => surveyed.size,
             None => surveyed.size.min(retention.partition_size()),
         };

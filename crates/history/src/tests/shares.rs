@@ -116,6 +116,15 @@ contract! {
         }
     }
 
+    fn a_long_reader_neither_fails_trimming_nor_costs_further_events(site) {
+        let mut store = site.store();
+        let events = [("quiet/a", 0), ("busy/a", 1), ("busy/a", 2), ("busy/a", 3), ("busy/a", 4)];
+        store.write(&events.map(|(source, at)| sample(source, at, 1_800_000).record())).unwrap();
+        let _reader = site.store().start_reading();
+        trim(&mut store, SMALL, 10);
+        assert_eq!(ids(&mut store, &Filter::default()), ["0", "2", "3", "4"]);
+    }
+
     fn only_finished_replays_expire(site) {
         let mut store = site.store();
         let request = ReplayRequest { filter: Filter::for_tenant("acme"), ..ReplayRequest::default() };
