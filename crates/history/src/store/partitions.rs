@@ -21,7 +21,7 @@ pub(super) const PARTS_BY_AGE: u64 = 30;
 const PARTS_BY_SIZE: u64 = 16;
 
 /// How far ahead of this machine's clock another process may have stored records, in milliseconds.
-const MAX_SKEW: u64 = 10 * 60 * 1000;
+pub(super) const MAX_SKEW: u64 = 10 * 60 * 1000;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Partition {

@@ -10,7 +10,7 @@ use hookgate_process::clock::{Clock, millis};
 
 use super::HistoryStore;
 use super::activity::has_tables;
-use super::partitions::{PARTS_BY_AGE, Partition, Partitions};
+use super::partitions::{MAX_SKEW, PARTS_BY_AGE, Partition, Partitions};
 use super::usage::{self, Measurement, StoredUsage};
 use crate::database::Access;
 use crate::error::Result;
@@ -146,6 +146,14 @@ impl HistoryStore {
             let now = clock.wall_ms();
             self.set_trimming(Some(now))?;
             let survey = self.survey()?;
+            if survey
+                .cutoffs
+                .values()
+                .any(|cutoff| *cutoff > now + MAX_SKEW)
+            {
+                self.withdraw_future_cutoffs(now)?;
+                continue;
+            }
             if self.update_measurements(&survey, limits.retention, now, step == 0)?
                 || self.free_space(&survey, limits.retention, now, &mut locked)?
             {
@@ -153,7 +161,7 @@ impl HistoryStore {
             }
             let mut cutoffs = survey.expired(limits, started_at);
             if cutoffs.is_empty() {
-                cutoffs = self.cutoffs_for_space(&survey, limits.retention, &locked)?;
+                cutoffs = self.cutoffs_for_space(&survey, limits.retention, now, &locked)?;
                 if cutoffs.is_empty() {
                     break;
                 }
@@ -274,6 +282,7 @@ impl HistoryStore {
         &mut self,
         survey: &'a Survey,
         retention: Retention,
+        now: u64,
         locked: &HashSet<i64>,
     ) -> Result<BTreeMap<&'a str, u64>> {
         let mut cutoffs = BTreeMap::new();
@@ -326,7 +335,11 @@ impl HistoryStore {
                 } else {
                     None
                 };
-                cutoffs.insert(tenant, within.unwrap_or(end));
+                // A cutoff in the future would keep the tenant's new events from being recorded.
+                let cutoff = within.unwrap_or(end).min(now);
+                if cutoff > survey.cutoff(tenant) {
+                    cutoffs.insert(tenant, cutoff);
+                }
             }
         }
         Ok(cutoffs)

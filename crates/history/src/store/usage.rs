@@ -20,7 +20,7 @@ use uuid::Uuid;
 use super::HistoryStore;
 use super::activity::has_tables;
 use super::erase::ADD_ERASURE;
-use super::partitions::{Partition, Partitions};
+use super::partitions::{MAX_SKEW, Partition, Partitions};
 use super::search::Filter;
 use crate::database::{Access, Database, Scope, row};
 use crate::error::Result;
@@ -310,6 +310,19 @@ impl HistoryStore {
         ];
         self.transact(Access::Exclusive, |database, _| {
             database.write(Scope::Catalog, &statements)
+        })
+    }
+
+    /// Sets the cutoffs that date from a clock that was far ahead back to `now`, so that their tenants are recorded again.
+    pub(super) fn withdraw_future_cutoffs(&mut self, now: u64) -> Result<()> {
+        let ranges = "DELETE FROM {erasures} WHERE last_key > $1 AND erased_at = 0";
+        let cutoffs = "UPDATE {counts} SET start = $1 WHERE tenant >= ':' AND tenant < ';' AND slot = 0 AND measure = 0 AND start > $2";
+        let latest = now + MAX_SKEW;
+        self.transact(Access::Exclusive, |database, _| {
+            database.query(Scope::Catalog, ranges, &row![key::last_before(latest)].0)?;
+            database
+                .query(Scope::Catalog, cutoffs, &row![now, latest].0)
+                .map(drop)
         })
     }
 

@@ -125,6 +125,17 @@ contract! {
         assert_eq!(ids(&mut store, &Filter::default()), ["0", "2", "3", "4"]);
     }
 
+    fn a_tenant_is_recorded_again_after_a_clock_was_far_ahead(site) {
+        let mut store = site.store();
+        store.write(&[sample("brief/a", 0, 9).record()]).unwrap();
+        trim(&mut store, RETENTION, 20 * DAY);
+        trim(&mut store, RETENTION, 1);
+        store.write(&[sample("brief/a", 5, 9).record()]).unwrap();
+        trim(&mut store, RETENTION, 6);
+        assert_eq!(ids(&mut store, &Filter::default()), ["5"]);
+        assert_eq!(store.tenant_usage("brief").unwrap().kept_since, Some(START + 2));
+    }
+
     fn only_finished_replays_expire(site) {
         let mut store = site.store();
         let request = ReplayRequest { filter: Filter::for_tenant("acme"), ..ReplayRequest::default() };
