@@ -156,10 +156,10 @@ pub fn find_damage(directory: &Path, time_limit: Option<Duration>) -> Result<Opt
         {
             continue;
         }
-        let found = find_damage_in(directory, scope)?;
-        // Retention may have removed it meanwhile.
-        if found.is_some() && partitions(&catalog)?.contains(&partition) {
-            return Ok(found);
+        let found = find_damage_in(directory, scope);
+        // Retention or trimming may have removed it meanwhile.
+        if !matches!(found, Ok(None)) && partitions(&catalog)?.contains(&partition) {
+            return found;
         }
     }
     Ok(None)

@@ -61,6 +61,13 @@ fn create_private_file(path: &Path) -> Result<()> {
     sqlite::create_private_file(path).map_err(HistoryError::at(path))
 }
 
+fn remove_if_present(path: &Path) -> Result<()> {
+    match fs::remove_file(path) {
+        Err(error) if error.kind() != ErrorKind::NotFound => Err(HistoryError::at(path)(error)),
+        _ => Ok(()),
+    }
+}
+
 fn size_with_log(connection: &Connection) -> Result<u64> {
     let sql = "SELECT page_count * page_size FROM pragma_page_count, pragma_page_size";
     Ok(connection.query_row(sql, [], |row| row.get(0).map(i64::unsigned_abs))?)
@@ -126,6 +133,13 @@ impl Sqlite {
             Entry::Vacant(entry) => entry,
         };
         let path = self.directory.join(file_name(scope));
+        let opened = sqlite::open(&path, self.lock_timeout)
+            .map_err(HistoryError::from)
+            .and_then(|connection| {
+                connection.execute_batch(EACH_CONNECTION)?;
+                Ok(connection)
+            });
+        // This check comes last, because a file that is being removed may have been opened without its log.
         if !path
             .try_exists()
             .map_err(HistoryError::at(&self.directory))?
@@ -137,8 +151,7 @@ impl Sqlite {
                 Scope::Partition(id) => HistoryError::PartitionMissing(id),
             });
         }
-        let connection = sqlite::open(&path, self.lock_timeout)?;
-        connection.execute_batch(EACH_CONNECTION)?;
+        let connection = opened?;
         if scope == Scope::Catalog {
             connection.execute_batch(CATALOG_CONNECTION)?;
         }
@@ -361,15 +374,16 @@ impl Database for Sqlite {
 
     fn remove_partition(&mut self, id: i64) -> Result<()> {
         self.connections.remove(&Scope::Partition(id));
-        for suffix in ["-wal", "-shm", ""] {
-            let path = self
-                .directory
-                .join(file_name(Scope::Partition(id)) + suffix);
-            match fs::remove_file(&path) {
-                Err(error) if error.kind() != ErrorKind::NotFound => {
-                    return Err(HistoryError::at(path)(error));
-                }
-                _ => {}
+        remove_if_present(&self.directory.join(file_name(Scope::Partition(id))))?;
+        // The logs follow their file, so that no reader finds it without them. A kill may have left those of another file.
+        let entries = fs::read_dir(&self.directory).map_err(HistoryError::at(&self.directory))?;
+        for path in entries.flatten().map(|entry| entry.path()) {
+            let is_log = path
+                .extension()
+                .is_some_and(|extension| extension == "sqlite-wal" || extension == "sqlite-shm");
+            let file = path.with_extension("sqlite");
+            if is_log && !file.ends_with(CATALOG) && matches!(file.try_exists(), Ok(false)) {
+                remove_if_present(&path)?;
             }
         }
         Ok(())

@@ -173,3 +173,14 @@ contract! {
         assert_eq!(ids(&mut store, &Filter::default()), ["other tenant", "other failure"]);
     }
 }
+
+#[test]
+fn removing_a_partition_also_removes_the_log_that_a_kill_has_left() {
+    let site = Site::sqlite();
+    let mut store = site.store();
+    let log = site.location.directory().unwrap().join("1.sqlite-wal");
+    std::fs::write(&log, "a payload").unwrap();
+    store.write(&[Sample::new("a", 0).record()]).unwrap();
+    store.maintain(RETENTION, START + 90 * DAY).unwrap();
+    assert!(!log.exists());
+}
