@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 
 use uuid::Uuid;
 
+use super::partitions::last_time;
 use super::search::Filter;
 use super::timeline::Lookup;
 use super::{COMMAND_TIMEOUT, HistoryStore, notifications, usage};
@@ -154,6 +155,15 @@ impl HistoryStore {
                     .entry(partition.id)
                     .or_default()
                     .push(row![key]);
+            }
+            // An interrupted move, or a backup during one, leaves copies in the preceding partition.
+            for &partition in partitions.all() {
+                if let Some(own) = by_partition.get(&partition.id).cloned()
+                    && let Some(previous) = partitions.before(partition)
+                    && last_time(database, previous)? >= Some(partition.start)
+                {
+                    by_partition.entry(previous.id).or_default().extend(own);
+                }
             }
             let deleted = by_partition.iter().map(|(id, keys)| {
                 delete(database, Scope::Partition(*id), &statements, keys).map(|()| *id)

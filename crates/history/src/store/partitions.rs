@@ -87,6 +87,19 @@ impl Partitions {
         self.0.get(self.count_until(partition.start)).copied()
     }
 
+    /// Returns the partition that ends at the start of this one.
+    pub fn before(&self, partition: Partition) -> Option<Partition> {
+        let index = self.count_until(partition.start).checked_sub(2)?;
+        self.0.get(index).copied()
+    }
+
+    /// Returns the key at which a partition ends. It has copies of later records if it has just absorbed the next partition,
+    /// or if that was interrupted.
+    pub fn end_key(&self, partition: Partition) -> Uuid {
+        self.after(partition)
+            .map_or(Uuid::max(), |next| key::first_at(next.start))
+    }
+
     fn last_id(&self) -> i64 {
         self.0
             .iter()
@@ -123,7 +136,7 @@ impl Retention {
 }
 
 /// Returns the time of a partition's last record.
-fn last_time(database: &mut dyn Database, partition: Partition) -> Result<Option<u64>> {
+pub(super) fn last_time(database: &mut dyn Database, partition: Partition) -> Result<Option<u64>> {
     let mut last = None;
     for sql in [
         "SELECT event FROM {events} ORDER BY event DESC LIMIT 1",

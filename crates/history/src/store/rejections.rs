@@ -41,10 +41,11 @@ impl HistoryStore {
             (None, Some(source)) => (source.to_owned(), source.to_owned()),
             (None, None) => (String::new(), char::MAX.to_string()),
         };
-        let parameters = row![before, &*low, &*high, tenant.unwrap_or_default()];
         self.transact(Access::Read, |database, partitions| {
             let mut found = Vec::new();
             for partition in partitions.between(Uuid::nil(), before).iter().rev() {
+                let end = before.min(partitions.end_key(*partition));
+                let parameters = row![end, &*low, &*high, tenant.unwrap_or_default()];
                 let sql = format!(
                     "SELECT rejection FROM {{deliveries}} WHERE status >= 400 AND delivery < $1 AND source BETWEEN $2 AND $3
                      AND $4 IN ('', tenant) ORDER BY delivery DESC LIMIT {}",
@@ -84,11 +85,16 @@ impl HistoryStore {
             .zip(1..)
             .map(|(column, n)| format!(" AND {column} = ${n}"))
             .collect();
-        let matching = format!("FROM {{deliveries}} WHERE status >= 400{conditions}");
+        let matching = format!(
+            "FROM {{deliveries}} WHERE status >= 400{conditions} AND delivery < ${}",
+            parameters.len() + 1
+        );
         self.transact(Access::Read, |database, partitions| {
             let mut found = Vec::new();
             let mut total = 0;
             for partition in partitions.all().iter().rev() {
+                let mut parameters = parameters.clone();
+                parameters.push(partitions.end_key(*partition).into());
                 let count = database.query(
                     partition.scope(),
                     &format!("SELECT count(*) {matching}"),

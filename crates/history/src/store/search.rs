@@ -329,10 +329,7 @@ impl Search<'_> {
         let mut events = Vec::new();
         for partition in self.ordered(partitions.between(low, high).to_vec()) {
             let mut keys = Vec::new();
-            // A partition has copies of the next one's records if it has just absorbed that.
-            let end = partitions
-                .after(partition)
-                .map_or(high, |next| high.min(key::first_at(next.start)));
+            let end = high.min(partitions.end_key(partition));
             for (probe, (sql, parameters)) in &mut statements {
                 parameters[1] = end.into();
                 if let Some((sql, value)) = probe

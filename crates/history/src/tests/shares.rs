@@ -136,6 +136,22 @@ contract! {
         assert_eq!(store.tenant_usage("brief").unwrap().kept_since, Some(START + 2));
     }
 
+    fn copies_from_an_interrupted_move_are_hidden_and_erased(site) {
+        let mut store = site.store();
+        let event = Sample::new("a", 10);
+        let records = [event.record(), Record::Delivery(event.redelivery(11, 429))];
+        store.write(&records).unwrap();
+        // The first partition keeps its records, although their period now belongs to the second.
+        store.maintain(RETENTION, START + 2 * DAY).unwrap();
+        store.execute(&format!("UPDATE {{partitions}} SET start = {START} WHERE start > 0"));
+        store.write(&records).unwrap();
+        assert_eq!(ids(&mut store, &Filter::default()), ["a"]);
+        assert_eq!(store.tenant_rejections(None, None, Uuid::max(), 9).unwrap().len(), 1);
+        assert_eq!(store.rejections(&RejectionFilter::default(), 9).unwrap().1, 1);
+        assert_eq!(store.erase_event("a", &Filter::default(), START + 20).unwrap(), 1);
+        assert!(store.stored_payloads().is_empty());
+    }
+
     fn only_finished_replays_expire(site) {
         let mut store = site.store();
         let request = ReplayRequest { filter: Filter::for_tenant("acme"), ..ReplayRequest::default() };
