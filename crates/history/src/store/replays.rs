@@ -5,9 +5,9 @@ pub(crate) mod job;
 
 use serde::Serialize;
 
-use super::HistoryStore;
 use super::search::{EventSummary, summaries};
 use super::timeline::{Lookup, TimelineEntry};
+use super::{HistoryStore, usage};
 use crate::database::{Access, Database, Row, Scope, Value, row};
 use crate::error::{HistoryError, Result};
 use job::{Renewal, Replay, ReplayProgress, ReplayRequest};
@@ -69,6 +69,19 @@ fn query(database: &mut dyn Database, sql: &str, parameters: &[Value]) -> Result
         .collect()
 }
 
+/// Stores a job with an id of at least `min_id` that is higher than all others, and returns the id.
+fn insert(
+    database: &mut dyn Database,
+    request: &ReplayRequest,
+    min_id: u64,
+    now: u64,
+) -> Result<u64> {
+    let sql = "INSERT INTO {replays} SELECT coalesce(max(id) + 1, $4), $1, 0, '', 0, 0, 0, $2, $3 FROM {replays} WHERE id >= $4 RETURNING id";
+    let parameters = row![now, json(request), json(&ReplayProgress::default()), min_id];
+    let rows = database.query(Scope::Catalog, sql, &parameters.0)?;
+    Ok(rows.first().ok_or(HistoryError::Damaged)?.unsigned(0)?)
+}
+
 fn remove(database: &mut dyn Database, id: u64) -> Result<()> {
     let (low, high) = items::job_range(id);
     database.query(
@@ -112,7 +125,10 @@ impl HistoryStore {
 
     /// Stores a job for the workers, and returns its id.
     pub fn create_replay(&mut self, request: &ReplayRequest, now: u64) -> Result<u64> {
-        self.insert_replay(request, 1, now)
+        self.in_catalog(Access::Exclusive, |database| {
+            let min_id = usage::last_expired_replay(database)? + 1;
+            insert(database, request, min_id, now)
+        })
     }
 
     /// Like [`Self::create_replay`], for a job that a tenant may see. Its id is the time, or else the next free number, and so
@@ -125,33 +141,31 @@ impl HistoryStore {
                 self.in_catalog(Access::Write, |database| remove(database, job.id))?;
             }
         }
-        self.insert_replay(request, now, now)
-    }
-
-    /// Removes some of the jobs that ended before `cutoff`, and adds the index by tenant, which belongs to no schema version.
-    pub(super) fn maintain_replays(&mut self, cutoff: u64) -> Result<()> {
-        if self.replays(1)?.is_empty() {
-            return Ok(());
-        }
-        let expired = self.replays_where(
-            "id < $1 AND finished_at BETWEEN 1 AND $1 ORDER BY id LIMIT 200",
-            &[cutoff.into()],
-        )?;
+        // The index belongs to no schema version, and earlier releases ignore it.
         let index = format!(
             "CREATE INDEX IF NOT EXISTS replays_by_tenant ON {{replays}} ({REQUEST_START})"
         );
         self.in_catalog(Access::Exclusive, |database| {
             database.query(Scope::Catalog, &index, &[])?;
-            expired.iter().try_for_each(|job| remove(database, job.id))
+            insert(database, request, now, now)
         })
     }
 
-    fn insert_replay(&mut self, request: &ReplayRequest, min_id: u64, now: u64) -> Result<u64> {
-        let sql = "INSERT INTO {replays} SELECT coalesce(max(id) + 1, $4), $1, 0, '', 0, 0, 0, $2, $3 FROM {replays} WHERE id >= $4 RETURNING id";
-        let parameters = row![now, json(request), json(&ReplayProgress::default()), min_id];
+    /// Removes some of the jobs that ended before `cutoff`. The table `counts` must exist.
+    pub(super) fn expire_replays(&mut self, cutoff: u64) -> Result<()> {
+        let sql = "SELECT id FROM {replays} WHERE id < $1 AND finished_at BETWEEN 1 AND $1 ORDER BY id LIMIT 200";
+        let expired = self.in_catalog(Access::Read, |database| {
+            database.query(Scope::Catalog, sql, &[cutoff.into()])
+        })?;
+        let Some(last) = expired.last() else {
+            return Ok(());
+        };
         self.in_catalog(Access::Exclusive, |database| {
-            let rows = database.query(Scope::Catalog, sql, &parameters.0)?;
-            Ok(rows.first().ok_or(HistoryError::Damaged)?.unsigned(0)?)
+            usage::set_last_expired_replay(database, last.unsigned(0)?)?;
+            for row in &expired {
+                remove(database, row.unsigned(0)?)?;
+            }
+            Ok(())
         })
     }
 

@@ -132,7 +132,6 @@ impl HistoryStore {
     /// writers only briefly.
     pub(crate) fn trim(&mut self, limits: &TrimLimits, clock: &dyn Clock) -> Result<u64> {
         let started_at = clock.wall_ms();
-        self.maintain_replays(limits.retention.cutoff(started_at))?;
         if limits.is_urgent {
             self.create_activity_tables()?;
         } else if !self.transact(Access::Read, |database, _| has_tables(database))?
@@ -140,6 +139,7 @@ impl HistoryStore {
         {
             return Ok(0);
         }
+        self.expire_replays(limits.retention.cutoff(started_at))?;
         let mut evictions = 0;
         let mut locked = HashSet::new();
         for step in 0..MAX_STEPS {

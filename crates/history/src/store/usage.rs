@@ -9,6 +9,7 @@
 //! | `::TENANT` | A partition | 0 | The time of its oldest record there | The bytes of its records there |
 //! | `:` | 0 | 0 | The latest cutoff of any tenant | |
 //! | `:` | 0 | 1 | When a process last worked on trimming, or 0 if it has finished | |
+//! | `:` | 0 | 2 | | The highest id of a replay job that has expired |
 //! | `:` | A partition | 0 | When it was measured | Its size at that time |
 //! | `:` | A partition | 1 | | The most bytes of records that it has held |
 
@@ -168,6 +169,24 @@ pub(super) fn row_name(tenant: &str) -> String {
 pub(super) fn forget(database: &mut dyn Database, ids: &[i64]) -> Result<()> {
     let rows = ids.iter().map(|id| row![*id]).collect();
     database.write(Scope::Catalog, &[(FORGET_PARTITION, rows)])
+}
+
+/// Returns the highest id of a replay job that has expired, or 0. No new job may get such an id.
+pub(super) fn last_expired_replay(database: &mut dyn Database) -> Result<u64> {
+    if !has_tables(database)? {
+        return Ok(0);
+    }
+    let sql = "SELECT total FROM {counts} WHERE tenant = $1 AND slot = 0 AND measure = 2";
+    let found = database
+        .query(Scope::Catalog, sql, &row![ALL_TENANTS].0)?
+        .pop();
+    Ok(found.map_or(Ok(0), |row| row.unsigned::<u64>(0))?)
+}
+
+/// Raises [`last_expired_replay`] to `id`.
+pub(super) fn set_last_expired_replay(database: &mut dyn Database, id: u64) -> Result<()> {
+    let rows = vec![row![ALL_TENANTS, 0_i64, 2_i64, 0_i64, id]];
+    database.write(Scope::Catalog, &[(RAISE, rows)])
 }
 
 /// Returns the removed period of the filter's tenant, or of any tenant, if it ends after `since`.

@@ -166,6 +166,29 @@ contract! {
         assert_eq!(store.replay(finished).unwrap(), None);
     }
 
+    fn the_id_of_an_expired_replay_is_not_used_again(site) {
+        let mut store = site.store();
+        let expired = store.create_replay(&ReplayRequest::default(), START).unwrap();
+        store.execute("UPDATE {replays} SET finished_at = created_at");
+        trim(&mut store, RETENTION, 31 * DAY);
+        assert!(store.replays(1).unwrap().is_empty());
+        assert_eq!(store.create_replay(&ReplayRequest::default(), START + 31 * DAY).unwrap(), expired + 1);
+    }
+
+    fn a_tenants_oldest_finished_replay_makes_room_for_a_new_one(site) {
+        let mut store = site.store();
+        let request = ReplayRequest { filter: Filter::for_tenant("acme"), by_tenant: true, ..ReplayRequest::default() };
+        store.create_tenant_replay(&request, START).unwrap();
+        store.execute(
+            "WITH RECURSIVE numbers (n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM numbers WHERE n < 999)
+             INSERT INTO {replays} SELECT id + n, created_at, 0, '', 0, 0, 0, request, progress FROM {replays}, numbers",
+        );
+        store.execute("UPDATE {replays} SET finished_at = created_at");
+        store.create_tenant_replay(&request, START + DAY).unwrap();
+        let jobs = store.tenant_replays("acme", u64::MAX, 2000).unwrap();
+        assert_eq!((jobs.len(), jobs[0].id, jobs[999].id), (1000, START + DAY, START + 1));
+    }
+
     fn erasing_reaches_earlier_and_later_notifications(site) {
         const GLOBAL: &str = "_hookgate/_hookgate";
         let mut store = site.store();
