@@ -241,6 +241,15 @@ impl HistoryStore {
         rows.unwrap().iter().map(bytes).collect()
     }
 
+    /// Overwrites the payloads in the first partition.
+    pub(crate) fn damage_payloads(&mut self) {
+        let damaged = self.transact(Access::Write, |database, partitions| {
+            let sql = "UPDATE {payloads} SET payload = $1";
+            database.query(partitions.all()[0].scope(), sql, &[vec![0_u8].into()])
+        });
+        damaged.unwrap();
+    }
+
     pub(crate) fn partition_count(&mut self) -> usize {
         self.database.partition_sizes().unwrap().len()
     }

@@ -105,8 +105,12 @@ impl HistoryStore {
                 let page = self.search(&filter, Order::OldestFirst, after, PAGE)?;
                 let keys: Vec<_> = page.events.iter().map(|event| event.delivery).collect();
                 let mut erased = Vec::new();
-                for (key, payload) in self.payloads(&keys)? {
-                    let topic: Topic = serde_json::from_slice(&payload.body).unwrap_or_default();
+                // This omits damaged notifications, which must not keep a tenant from being deleted.
+                for (key, message) in self.messages(&keys)? {
+                    let topic: Topic = Received::read(&message)
+                        .ok()
+                        .and_then(|notification| serde_json::from_slice(&notification.body).ok())
+                        .unwrap_or_default();
                     if topic.tenant == tenant
                         && marker
                             .as_ref()

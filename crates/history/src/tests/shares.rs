@@ -152,6 +152,13 @@ contract! {
         assert!(store.stored_payloads().is_empty());
     }
 
+    fn a_damaged_notification_does_not_prevent_erasing(site) {
+        let mut store = site.store();
+        store.write(&[Sample::new("a", 0).record(), notification("damaged", "_hookgate/_hookgate", 1, &json!({}))]).unwrap();
+        store.damage_payloads();
+        assert_eq!(store.erase_tenant("acme", START + 2, drop).unwrap(), 1);
+    }
+
     fn only_finished_replays_expire(site) {
         let mut store = site.store();
         let request = ReplayRequest { filter: Filter::for_tenant("acme"), ..ReplayRequest::default() };
