@@ -378,11 +378,11 @@ impl Database for Sqlite {
         // The logs follow their file, so that no reader finds it without them. A kill may have left those of another file.
         let entries = fs::read_dir(&self.directory).map_err(HistoryError::at(&self.directory))?;
         for path in entries.flatten().map(|entry| entry.path()) {
-            let is_log = path
-                .extension()
-                .is_some_and(|extension| extension == "sqlite-wal" || extension == "sqlite-shm");
-            let file = path.with_extension("sqlite");
-            if is_log && !file.ends_with(CATALOG) && matches!(file.try_exists(), Ok(false)) {
+            let name = path.file_name().unwrap_or_default().to_str();
+            let is_log = name
+                .and_then(|name| name.split_once(".sqlite-"))
+                .is_some_and(|(id, _)| id.parse::<i64>().is_ok());
+            if is_log && matches!(path.with_extension("sqlite").try_exists(), Ok(false)) {
                 remove_if_present(&path)?;
             }
         }
