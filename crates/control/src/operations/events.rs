@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use axum::http::StatusCode;
 use data_encoding::BASE64;
 use hookgate_config::units::{Moment, Period};
 use hookgate_history::{self as history, EventSummary, Filter, HistoryStore, Order, State};
@@ -433,15 +434,35 @@ pub(crate) fn search(
     })
 }
 
+/// Returns the stored timeline of a delivery. Without one, the error says which events are no longer kept.
+fn find(
+    store: &mut HistoryStore,
+    scope: &TenantScope,
+    delivery: &str,
+) -> ApiResult<history::Timeline> {
+    let within = whole_scope(scope);
+    if let Some(timeline) = store.timelines(delivery, &within, 1)?.0.pop() {
+        return Ok(timeline);
+    }
+    Err(match store.removed_period(&within)? {
+        Some(removed) => ApiError::new(
+            StatusCode::NOT_FOUND,
+            format!(
+                "there is no such delivery\nhint: {}",
+                removed.describe(&within)
+            ),
+        ),
+        None => ApiError::not_found("delivery"),
+    })
+}
+
 pub(crate) fn timeline(
     store: &mut HistoryStore,
     scope: &TenantScope,
     delivery: &str,
 ) -> ApiResult<Timeline> {
-    let within = whole_scope(scope);
     let visible = scope.visible();
-    let found = store.timelines(delivery, &within, 1)?.0.pop();
-    let mut timeline = found.ok_or_else(|| ApiError::not_found("delivery"))?;
+    let mut timeline = find(store, scope, delivery)?;
     if let Some(visible) = &visible {
         (timeline.entries).retain(|entry| {
             entry
@@ -470,9 +491,7 @@ pub(crate) fn message(
     scope: &TenantScope,
     delivery: &str,
 ) -> ApiResult<Option<Message>> {
-    let within = whole_scope(scope);
-    let found = store.timelines(delivery, &within, 1)?.0.pop();
-    let Some(event) = found.ok_or_else(|| ApiError::not_found("delivery"))?.event else {
+    let Some(event) = find(store, scope, delivery)?.event else {
         return Ok(None);
     };
     Ok(store.messages(&[event.delivery])?.into_values().next())

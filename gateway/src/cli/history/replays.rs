@@ -220,7 +220,8 @@ impl ShowOptions {
         let replay = require_replay(store.replay(id)?, id)?;
         let now = SystemClock.wall_ms();
         let failures = store.replay_failures(id, self.limit)?;
-        let gaps = filter::gaps(store, &replay.request.filter.before(replay.created_at))?;
+        let selection = replay.request.filter.before(replay.created_at);
+        let gaps = filter::gaps(store, &selection)?;
         if self.json {
             let mut all = report::json(&replay, now);
             (all["failures"], all["gaps"]) = (json!(failures), json!(gaps));
@@ -230,6 +231,7 @@ impl ShowOptions {
         } else {
             report::write_request(&replay, out)?;
             report::write_result(&replay, &failures, now, out)?;
+            filter::warn_of_retention(store, &selection, err)?;
             warn_of_gaps(&gaps, err)?;
         }
         let counts = replay.progress.counts;

@@ -266,6 +266,10 @@ async fn a_search_says_that_the_tenants_own_retention_has_removed_events() {
         )
         .await;
     assert_contains(&preview["warnings"].to_string(), "have been removed");
+    let absent = client
+        .expect("GET tenants/acme/deliveries/a1", json!({}), 404)
+        .await;
+    assert_contains(&absent.to_string(), "have been removed");
     site.expect("history search --tenant filed", 0, "have been removed")
         .await;
 }
