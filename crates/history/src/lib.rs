@@ -55,7 +55,8 @@ pub use store::replays::items::{ItemChanges, LeaseStatus, ReplayItem, ReplayLeas
 pub use store::replays::job::{
     Renewal, Replay, ReplayCounts, ReplayOutcome, ReplayProgress, ReplayRequest, ReplayState,
 };
+pub use store::search::removed::RemovedPeriod;
 pub use store::search::{EventSummary, Filter, MAX_PAGE, Order, Page};
 pub use store::timeline::{Timeline, TimelineEntry};
-pub use store::usage::{RemovedPeriod, TenantUsage};
+pub use store::usage::TenantUsage;
 pub use store_thread::StoreThread;

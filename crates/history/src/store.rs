@@ -6,6 +6,7 @@ pub(crate) mod gaps;
 mod notifications;
 pub(crate) mod partitions;
 mod payloads;
+mod ranges;
 pub(crate) mod rejections;
 mod relocate;
 pub(crate) mod replays;

@@ -6,10 +6,11 @@ use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use super::Shared;
-use super::writer::{LOG_TARGET, report_early_removal};
 use crate::settings::{Location, Retention};
 use crate::store::HistoryStore;
 use crate::store::trim::TrimLimits;
+
+const LOG_TARGET: &str = "hookgate_history::recorder::writer";
 
 /// The longest interval between runs, in a process that records nothing.
 const IDLE_INTERVAL: Duration = Duration::from_mins(1);
@@ -122,5 +123,15 @@ fn run(shared: &Shared, location: &Location, limits: &TrimLimits) -> Option<Dura
             tracing::warn!(target: LOG_TARGET, %error, "the tenants' oldest events cannot be removed from the history yet");
             None
         }
+    }
+}
+
+pub(super) fn report_early_removal(shared: &Shared, count: u64) {
+    shared.metrics.removed_early.inc_by(count);
+    if count > 0 {
+        tracing::warn!(
+            target: LOG_TARGET,
+            "the history has reached `max_size`, so its oldest events were removed before the end of `retention`"
+        );
     }
 }

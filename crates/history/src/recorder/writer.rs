@@ -5,15 +5,13 @@ use std::sync::{Arc, PoisonError};
 use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use super::buffer::{Batch, Change, Target};
-use super::trimmer::Trimmer;
+use super::trimmer::{Trimmer, report_early_removal};
 use super::{FLUSH_TIMEOUT, Shared};
 use crate::activity::Tally;
 use crate::error::{HistoryError, Result};
 use crate::record::Record;
 use crate::settings::{Location, Retention};
 use crate::store::HistoryStore;
-
-pub(super) const LOG_TARGET: &str = "hookgate_history::recorder::writer";
 
 /// How long records wait for more, unless somebody waits for them.
 const LINGER: Duration = Duration::from_millis(100);
@@ -284,15 +282,6 @@ fn maintain(
     shared.metrics.size.set(result.size.cast_signed());
     report_early_removal(shared, result.removed_early);
     Ok(result.size)
-}
-
-pub(super) fn report_early_removal(shared: &Shared, count: u64) {
-    shared.metrics.removed_early.inc_by(count);
-    if count > 0 {
-        tracing::warn!(
-            "the history has reached `max_size`, so its oldest events were removed before the end of `retention`"
-        );
-    }
 }
 
 fn store_gap(shared: &Shared, store: &mut HistoryStore) -> Result<()> {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::HistoryStore;
-use super::erase::Erasures;
+use super::ranges::Erasures;
 use crate::activity::{Counts, Endpoint, Health, MINUTE, Tally, measure};
 use crate::database::{Access, Database, Row, Scope, row};
 use crate::error::Result;

@@ -2,13 +2,13 @@
 //!
 //! The erased range is stored first. A worker that still has one of the events then cannot record it again.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
-use std::ops::RangeInclusive;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use uuid::Uuid;
 
 use super::partitions::last_time;
+use super::ranges::ADD_ERASURE;
 use super::search::Filter;
 use super::timeline::Lookup;
 use super::{COMMAND_TIMEOUT, HistoryStore, notifications, usage};
@@ -22,7 +22,6 @@ const CHUNK: usize = 500;
 /// The interval between attempts to remove deleted rows from the disk.
 const PURGE_INTERVAL: Duration = Duration::from_millis(200);
 
-pub(super) const ADD_ERASURE: &str = "INSERT INTO {erasures} {values} ON CONFLICT DO NOTHING";
 const DELETE_STEPS: [&str; 2] = [
     "DELETE FROM {steps} WHERE event {key}",
     "DELETE FROM {states} WHERE event {key}",
@@ -32,52 +31,6 @@ const DELETE_EVENT: [&str; 2] = [
     "DELETE FROM {events} WHERE event {key}",
 ];
 const DELETE_DELIVERY: &str = "DELETE FROM {deliveries} WHERE delivery {key}";
-
-/// The ranges of keys that have been erased, by tenant.
-pub(super) struct Erasures(HashMap<String, Vec<ErasedRange>>);
-
-struct ErasedRange {
-    keys: RangeInclusive<Uuid>,
-    /// False if trimming has removed the records.
-    is_requested: bool,
-}
-
-impl Erasures {
-    /// Reads the ranges that overlap the keys from `lowest` to `highest`.
-    pub fn read(database: &mut dyn Database, lowest: Uuid, highest: Uuid) -> Result<Self> {
-        let sql = "SELECT tenant, first_key, last_key, erased_at FROM {erasures} WHERE last_key >= $1 AND first_key <= $2";
-        let mut ranges = HashMap::<_, Vec<_>>::new();
-        for row in database.query(Scope::Catalog, sql, &row![lowest, highest].0)? {
-            ranges
-                .entry(row.text(0)?.to_owned())
-                .or_default()
-                .push(ErasedRange {
-                    keys: row.key(1)?..=row.key(2)?,
-                    is_requested: row.int(3)? != 0,
-                });
-        }
-        Ok(Self(ranges))
-    }
-
-    pub fn add(&mut self, tenant: &str, key: Uuid) {
-        let range = ErasedRange {
-            keys: key..=key,
-            is_requested: true,
-        };
-        self.0.entry(tenant.to_owned()).or_default().push(range);
-    }
-
-    pub fn covers(&self, tenant: &str, key: Uuid) -> bool {
-        let mut ranges = self.0.get(tenant).into_iter().flatten();
-        ranges.any(|range| range.keys.contains(&key))
-    }
-
-    /// Like [`Self::covers`], without the ranges that trimming has removed.
-    pub fn covers_on_request(&self, tenant: &str, key: Uuid) -> bool {
-        let mut ranges = self.0.get(tenant).into_iter().flatten();
-        ranges.any(|range| range.is_requested && range.keys.contains(&key))
-    }
-}
 
 /// Runs each statement for all keys.
 fn delete(

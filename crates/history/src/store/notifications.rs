@@ -7,7 +7,7 @@ use serde::Deserialize;
 use uuid::Uuid;
 
 use super::HistoryStore;
-use super::erase::{ADD_ERASURE, Erasures};
+use super::ranges::{ADD_ERASURE, Erasures};
 use super::search::{EventSummary, Filter, Order};
 use crate::database::{Access, Database, Scope, Value, parameter_list, row};
 use crate::error::Result;

@@ -6,7 +6,7 @@ use hookgate_message::{Message, Received};
 use uuid::Uuid;
 
 use super::HistoryStore;
-use super::erase::Erasures;
+use super::ranges::Erasures;
 use crate::database::{Access, Row, Scope, Value, parameter_list, row};
 use crate::error::{HistoryError, Result};
 use crate::key;

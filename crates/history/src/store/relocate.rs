@@ -4,8 +4,8 @@ use std::collections::HashSet;
 
 use uuid::Uuid;
 
-use super::erase::Erasures;
 use super::partitions::{self, Partition, Partitions};
+use super::ranges::Erasures;
 use super::{HistoryStore, usage};
 use crate::database::{Access, Database, Scope, Value, parameter_list};
 use crate::error::Result;

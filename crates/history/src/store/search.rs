@@ -3,6 +3,8 @@
 //! A search follows the index of its most selective condition in key order, and checks the other conditions by key. It
 //! visits one partition after another until the page is full.
 
+pub(crate) mod removed;
+
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
@@ -12,11 +14,11 @@ use uuid::Uuid;
 use super::HistoryStore;
 use super::gaps::{self, Gap};
 use super::partitions::Partitions;
-use super::usage::{self, RemovedPeriod};
-use crate::database::{Access, Database, Row, Scope, Value, parameter_list};
+use crate::database::{Access, Database, Row, Scope, Value, parameter_list, row};
 use crate::error::{HistoryError, Result};
 use crate::key;
 use crate::record::State;
+use removed::{RemovedPeriod, removed_period};
 
 /// The maximum number of events in a page.
 pub const MAX_PAGE: usize = 1000;
@@ -454,7 +456,7 @@ impl HistoryStore {
             };
             let gaps = gaps::overlapping(database, key::time(low), key::time(high))?;
             let since = key::time(low).max(filter.since.unwrap_or(0));
-            let removed = usage::removed_period(database, partitions, filter, since)?;
+            let removed = removed_period(database, partitions, filter, since)?;
             Ok(Page {
                 events,
                 next,
@@ -462,5 +464,20 @@ impl HistoryStore {
                 removed,
             })
         })
+    }
+
+    /// Returns whether the history shows that a tenant has had deliveries or replay jobs, even if they have been removed.
+    pub fn has_seen(&mut self, tenant: &str) -> Result<bool> {
+        let sql = "SELECT tenant FROM {health} WHERE tenant = $1 UNION ALL SELECT tenant FROM {erasures} WHERE tenant = $1 LIMIT 1";
+        let filter = Filter::for_tenant(tenant);
+        Ok(!(self.read_activity(sql, &row![tenant])?.is_empty()
+            && self
+                .search(&filter, Order::NewestFirst, None, 1)?
+                .events
+                .is_empty()
+            && self
+                .tenant_rejections(Some(tenant), None, Uuid::max(), 1)?
+                .is_empty()
+            && self.tenant_replays(tenant, u64::MAX, 1)?.is_empty()))
     }
 }

@@ -14,15 +14,13 @@
 //! | `:` | A partition | 1 | | The most bytes of records that it has held |
 
 use std::collections::{BTreeMap, HashMap};
-use std::time::{Duration, UNIX_EPOCH};
 
 use uuid::Uuid;
 
 use super::HistoryStore;
 use super::activity::has_tables;
-use super::erase::ADD_ERASURE;
 use super::partitions::{MAX_SKEW, Partition, Partitions};
-use super::search::Filter;
+use super::ranges::ADD_ERASURE;
 use crate::database::{Access, Database, Scope, row};
 use crate::error::Result;
 use crate::key;
@@ -58,45 +56,6 @@ pub struct TenantUsage {
     pub bytes: u64,
     /// The time before which its records have been removed, in milliseconds since the Unix epoch.
     pub kept_since: Option<u64>,
-}
-
-/// The part of a search's period that the history no longer has.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize)]
-pub struct RemovedPeriod {
-    /// The end of that part, in milliseconds since the Unix epoch.
-    pub before: u64,
-    /// Whether the cause is a tenant's share or its own retention.
-    pub is_early: bool,
-}
-
-impl RemovedPeriod {
-    /// Returns the warning for a search or a replay with this filter.
-    pub fn describe(self, filter: &Filter) -> String {
-        let owner = if self.is_early && tenant_of(filter).is_none() {
-            "some tenants' "
-        } else {
-            ""
-        };
-        let cause = if self.is_early {
-            ", because it was full or because of `history_retention`"
-        } else {
-            ""
-        };
-        // RFC 3339 ends with the year 9999.
-        let before = UNIX_EPOCH + Duration::from_millis(self.before.min(253_402_300_799_999));
-        let before = humantime::format_rfc3339_millis(before);
-        format!(
-            "{owner}events that arrived before {before} have been removed from the history{cause}"
-        )
-    }
-}
-
-/// Returns the only tenant whose events a filter can match.
-fn tenant_of(filter: &Filter) -> Option<&str> {
-    filter
-        .tenant
-        .as_deref()
-        .or_else(|| Some(filter.source.as_ref()?.split_once('/')?.0))
 }
 
 /// The records of one tenant in one partition.
@@ -189,14 +148,13 @@ pub(super) fn set_last_expired_replay(database: &mut dyn Database, id: u64) -> R
     database.write(Scope::Catalog, &[(RAISE, rows)])
 }
 
-/// Returns the removed period of the filter's tenant, or of any tenant, if it ends after `since`.
-pub(super) fn removed_period(
+/// Returns the time before which records of a tenant, or of any tenant, have been removed.
+pub(super) fn kept_since(
     database: &mut dyn Database,
     partitions: &Partitions,
-    filter: &Filter,
-    since: u64,
-) -> Result<Option<RemovedPeriod>> {
-    let name = tenant_of(filter).map_or_else(|| ALL_TENANTS.to_owned(), row_name);
+    tenant: Option<&str>,
+) -> Result<u64> {
+    let name = tenant.map_or_else(|| ALL_TENANTS.to_owned(), row_name);
     let mut before = partitions.start();
     if has_tables(database)? {
         let sql = "SELECT start FROM {counts} WHERE tenant = $1 AND slot = 0 AND measure = 0";
@@ -204,18 +162,10 @@ pub(super) fn removed_period(
             before = before.max(row.unsigned(0)?);
         }
     }
-    let is_early = before > partitions.start();
-    Ok((since < before).then_some(RemovedPeriod { before, is_early }))
+    Ok(before)
 }
 
 impl HistoryStore {
-    /// Returns the part of a filter's period whose records have been removed.
-    pub fn removed_period(&mut self, filter: &Filter) -> Result<Option<RemovedPeriod>> {
-        self.transact(Access::Read, |database, partitions| {
-            removed_period(database, partitions, filter, filter.since.unwrap_or(0))
-        })
-    }
-
     /// Returns a tenant's usage. This reads only the catalog.
     pub fn tenant_usage(&mut self, tenant: &str) -> Result<TenantUsage> {
         let sql = "SELECT total FROM {counts} WHERE tenant = $1 AND slot IN (SELECT id FROM {partitions})";
@@ -223,26 +173,13 @@ impl HistoryStore {
         for row in self.read_activity(sql, &row![&*row_name(tenant)])? {
             bytes += row.unsigned::<u64>(0)?;
         }
-        let removed = self.removed_period(&Filter::for_tenant(tenant))?;
+        let since = self.transact(Access::Read, |database, partitions| {
+            kept_since(database, partitions, Some(tenant))
+        })?;
         Ok(TenantUsage {
             bytes,
-            kept_since: removed.map(|period| period.before),
+            kept_since: (since > 0).then_some(since),
         })
-    }
-
-    /// Returns whether the history shows that a tenant has had deliveries or replay jobs, even if they have been removed.
-    pub fn has_seen(&mut self, tenant: &str) -> Result<bool> {
-        let sql = "SELECT tenant FROM {health} WHERE tenant = $1 UNION ALL SELECT tenant FROM {erasures} WHERE tenant = $1 LIMIT 1";
-        let filter = Filter::for_tenant(tenant);
-        Ok(!(self.read_activity(sql, &row![tenant])?.is_empty()
-            && self
-                .search(&filter, crate::Order::NewestFirst, None, 1)?
-                .events
-                .is_empty()
-            && self
-                .tenant_rejections(Some(tenant), None, Uuid::max(), 1)?
-                .is_empty()
-            && self.tenant_replays(tenant, u64::MAX, 1)?.is_empty()))
     }
 
     /// Measures a partition whose tables have `size` bytes, and stores the result.

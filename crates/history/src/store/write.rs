@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use hookgate_message::{METADATA_ONLY, Received};
 use uuid::Uuid;
 
-use super::erase::Erasures;
+use super::ranges::Erasures;
 use super::{HistoryStore, notifications};
 use crate::database::{Access, Database, Row, Scope, row};
 use crate::error::{HistoryError, Result};
