@@ -134,7 +134,10 @@ struct TenantAccount {
     /// The events that the running measurement will include, and the later ones.
     earlier: AdmittedBytes,
     recent: AdmittedBytes,
+    /// The fan-out with which the reservations were computed.
     fan_out: u64,
+    /// The fan-out of the current routes. It is computed once per measurement, because that takes long with many routes.
+    current_fan_out: Option<u64>,
 }
 
 impl TenantAccount {
@@ -195,10 +198,13 @@ impl StorageLedger {
         let id = TenantId::named(tenant);
         let LedgerState { accounts, disks } = &mut *self.state();
         let account = accounts.entry(id).or_default();
-        let mut after = *account;
-        if after.recent == AdmittedBytes::default() {
-            after.fan_out = self.facts.get().map_or(1, |facts| facts.fan_out(tenant));
-        }
+        let fan_out = *account
+            .current_fan_out
+            .get_or_insert_with(|| self.facts.get().map_or(1, |facts| facts.fan_out(tenant)));
+        let mut after = TenantAccount {
+            fan_out,
+            ..*account
+        };
         after.recent.messages += request.message;
         after.recent.payloads += request.payload;
         let mut measured = after.measured;
@@ -219,12 +225,13 @@ impl StorageLedger {
         for &(disk, before) in &*disks {
             let reserved = reserved_after(disk, before);
             let used = measured.on(disk) + after.reserved_on(disk);
-            if used > disk.usable(reserved) / 2 {
-                self.near_limit.notify_waiters();
+            if used <= disk.usable(reserved) / 2 || !self.shares_disks() {
+                continue;
             }
+            self.near_limit.notify_waiters();
             let exceeds_share =
                 disk.unshared(reserved) == 0 && used > disk.usable(reserved).max(disk.min_share());
-            if reserved > before && exceeds_share && self.shares_disks() {
+            if reserved > before && exceeds_share {
                 return Err(OverloadLimit::Disk);
             }
         }
@@ -316,6 +323,7 @@ impl StorageLedger {
             let recent = std::mem::take(&mut account.recent);
             account.earlier.messages += recent.messages;
             account.earlier.payloads += recent.payloads;
+            account.current_fan_out = None;
         }
     }
 

@@ -1,5 +1,8 @@
 //! Tests the limits on stored bytes.
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+
 use super::*;
 
 const MIB: u64 = 1 << 20;
@@ -108,4 +111,44 @@ fn the_spill_counts_against_max_stored_but_can_still_drain() {
         [false, true].map(admit),
         [Err(OverloadLimit::Stored), Ok(())]
     );
+}
+
+/// Counts the requests for a fan-out.
+struct CountingFacts {
+    calls: Arc<AtomicU64>,
+    has_several_tenants: bool,
+}
+
+impl TenantFacts for CountingFacts {
+    fn fan_out(&self, _: &str) -> u64 {
+        self.calls.fetch_add(1, Relaxed);
+        1
+    }
+
+    fn has_several_tenants(&self) -> bool {
+        self.has_several_tenants
+    }
+}
+
+#[test]
+fn a_single_tenant_has_no_share_and_routes_are_read_once_per_measurement() {
+    for (has_several_tenants, expected) in [(false, Ok(())), (true, Err(OverloadLimit::Disk))] {
+        let calls = Arc::new(AtomicU64::new(0));
+        let facts = CountingFacts {
+            calls: Arc::clone(&calls),
+            has_several_tenants,
+        };
+        let ledger = StorageLedger::default();
+        ledger.facts.get_or_init(|| Box::new(facts));
+        for measurements in 1..=2 {
+            measure(&ledger, 100 * MIB, 40 * MIB, LocalUsage::default());
+            for _ in 0..3 {
+                assert_eq!(
+                    ledger.admit("busy", &TenantLimits::default(), EVENT),
+                    expected
+                );
+            }
+            assert_eq!(calls.load(Relaxed), measurements);
+        }
+    }
 }
