@@ -242,6 +242,22 @@ impl StorageLedger {
         Ok(())
     }
 
+    /// Releases the reservation of an event that was then rejected for another reason.
+    pub(crate) fn release(&self, tenant: &str, request: SpaceRequest) {
+        let id = TenantId::named(tenant);
+        let LedgerState { accounts, disks } = &mut *self.state();
+        let Some(account) = accounts.get_mut(&id) else {
+            return;
+        };
+        let before = *account;
+        account.recent.messages = account.recent.messages.saturating_sub(request.message);
+        account.recent.payloads = account.recent.payloads.saturating_sub(request.payload);
+        for (disk, reserved) in disks {
+            *reserved =
+                reserved.saturating_sub(before.reserved_on(*disk) - account.reserved_on(*disk));
+        }
+    }
+
     /// Like [`Self::admit`], for a write to the spill. Returns the maximum size of the tenant's spill, and the limit that sets it.
     pub(crate) fn admit_to_spill(
         &self,

@@ -15,7 +15,7 @@ use super::event::PendingEvent;
 use super::identify::Recurrence;
 use crate::outcome::{Outcome, OverloadLimit};
 use crate::storage::SpaceRequest;
-use crate::tenants::{ClaimOutage, Source};
+use crate::tenants::ClaimOutage;
 
 /// The range of `Retry-After` values for senders that are rejected under backpressure, in seconds. The value is random
 /// so that the senders do not all retry at the same time.
@@ -51,7 +51,7 @@ impl<B: Backend> Acceptor<B> {
             Err(_) => return StepResult::Finished(Outcome::Unavailable),
         };
         let admit_new = || {
-            self.rejection(source, reached)
+            self.rejection(pending, reached)
                 .map_or(StepResult::Continue, StepResult::Finished)
         };
         match claim {
@@ -77,7 +77,7 @@ impl<B: Backend> Acceptor<B> {
 
     /// Returns the rejection of an event that is known to be new, if a limit has been reached.
     pub(super) fn admit_new(&self, pending: &PendingEvent) -> Option<Outcome> {
-        self.rejection(&pending.source, self.reached_limit(pending))
+        self.rejection(pending, self.reached_limit(pending))
     }
 
     /// Returns the limit, other than the tenant's rate, at which a new event would be rejected now.
@@ -92,18 +92,25 @@ impl<B: Backend> Acceptor<B> {
             space_for(pending),
         ) {
             Some(limit)
+        } else if self.pressure.admits(&source.tenant) {
+            None
         } else {
-            (!self.pressure.admits(&source.tenant)).then_some(OverloadLimit::Pressure)
+            storage.release(source.tenant.as_str(), space_for(pending));
+            Some(OverloadLimit::Pressure)
         }
     }
 
     /// Rejects a new event if a limit was `reached`. Otherwise counts it against the tenant's rate.
-    fn rejection(&self, source: &Source, reached: Option<OverloadLimit>) -> Option<Outcome> {
+    fn rejection(&self, pending: &PendingEvent, reached: Option<OverloadLimit>) -> Option<Outcome> {
+        let source = &pending.source;
         let (limit, retry_after) = if let Some(limit) = reached {
             (limit, fastrand::u64(RETRY_AFTER))
         } else {
             let wait = source.quota.take().err()?;
             self.pressure.release(&source.tenant);
+            self.pressure
+                .storage
+                .release(source.tenant.as_str(), space_for(pending));
             (OverloadLimit::Rate, retry_after(wait))
         };
         if !source.policy.spills {

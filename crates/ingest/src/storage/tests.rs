@@ -152,3 +152,17 @@ fn a_single_tenant_has_no_share_and_routes_are_read_once_per_measurement() {
         }
     }
 }
+
+#[test]
+fn events_that_another_limit_rejects_keep_no_space_reserved() {
+    let ledger = StorageLedger::default();
+    ledger.facts.get_or_init(|| Box::new(FanOut(20)));
+    measure(&ledger, 96 * MIB, 0, LocalUsage::default());
+    for _ in 0..99 {
+        assert_eq!(
+            ledger.admit("busy", &TenantLimits::default(), EVENT),
+            Ok(())
+        );
+        ledger.release("busy", EVENT);
+    }
+}
