@@ -8,7 +8,7 @@
 //! tenant first, and each further one leaves half of the rest.
 
 use std::collections::HashMap;
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 
 use hookgate_backend::queue::TenantId;
@@ -175,6 +175,7 @@ pub struct StorageLedger {
     pub near_limit: Notify,
     /// Whether the figures lack the parking store, because it cannot be read.
     pub is_incomplete: AtomicBool,
+    has_arrivals: AtomicBool,
 }
 
 impl StorageLedger {
@@ -186,6 +187,19 @@ impl StorageLedger {
         self.facts
             .get()
             .is_some_and(|facts| facts.has_several_tenants())
+    }
+
+    /// Records that an event has arrived, whether or not it will be admitted.
+    pub fn record_arrival(&self) {
+        // Unlike a write, a read does not move the cache line between cores.
+        if !self.has_arrivals.load(Relaxed) {
+            self.has_arrivals.store(true, Relaxed);
+        }
+    }
+
+    /// Returns whether an event has arrived since the last call.
+    pub fn take_arrivals(&self) -> bool {
+        self.has_arrivals.swap(false, Relaxed)
     }
 
     /// Reserves space for an event, or returns the limit that forbids it.

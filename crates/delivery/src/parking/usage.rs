@@ -61,6 +61,8 @@ pub struct ParkingUsage {
     pub parked_events: u64,
     /// The size of the waiting and parked events in bytes.
     pub bytes: u64,
+    /// The number of records that the store has returned for these figures.
+    pub records: u64,
 }
 
 /// The usage of each tenant that has any, by name.
@@ -73,6 +75,7 @@ impl UsageByTenant {
         if !usage.is_empty() {
             let total = self.0.entry(tenant.to_owned()).or_default();
             total.bytes += usage.bytes;
+            total.records += 1;
             if !is_waiting {
                 total.parked_events += usage.events;
             }

@@ -84,6 +84,7 @@ impl<B: Backend> Acceptor<B> {
     fn reached_limit(&self, pending: &PendingEvent) -> Option<OverloadLimit> {
         let source = &pending.source;
         let storage = &self.pressure.storage;
+        storage.record_arrival();
         if source.quota.is_backlog_full() {
             Some(OverloadLimit::Backlog)
         } else if let Err(limit) = storage.admit(

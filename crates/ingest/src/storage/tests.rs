@@ -1,7 +1,7 @@
 //! Tests the limits on stored bytes.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::AtomicU64;
 
 use super::*;
 

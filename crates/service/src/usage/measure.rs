@@ -31,6 +31,10 @@ const SHARED_PAUSE: Duration = Duration::from_secs(5);
 const PAUSE_FACTOR: u32 = 30;
 const MAX_PAUSE: Duration = Duration::from_mins(1);
 
+/// While no events arrive, a shared store is read after this time for each record, because DynamoDB charges for them.
+const IDLE_PAUSE_PER_RECORD: Duration = Duration::from_millis(100);
+const MAX_IDLE_PAUSE: Duration = Duration::from_mins(5);
+
 /// The factor by which a pause is shorter while events arrive near a limit.
 const SPEED_UP: u32 = 5;
 
@@ -44,6 +48,8 @@ struct ParkingReader {
     meter: UsageMeter,
     read_at: Instant,
     is_failing: bool,
+    /// The number of records that the latest measurement has read.
+    records: u64,
 }
 
 impl ParkingReader {
@@ -52,6 +58,7 @@ impl ParkingReader {
             meter: UsageMeter::new(sources.gateway.clock.wall_ms()),
             read_at: Instant::now(),
             is_failing: false,
+            records: 0,
         }
     }
 
@@ -73,6 +80,7 @@ impl ParkingReader {
             }
         };
         self.read_at = Instant::now();
+        self.records = usage.0.values().map(|parking| parking.records).sum();
         ledger.record(&usage.0, |measured, parking| {
             measured.parked_events = parking.parked_events;
             measured.parking_bytes = parking.bytes;
@@ -94,6 +102,16 @@ async fn pause(
         sleep(elapsed.max(longest / SPEED_UP)),
         timeout(longest, ledger.near_limit.notified())
     );
+}
+
+/// Waits until an event arrives, or until an idle gateway should repeat a measurement that has read `records`.
+async fn wait_while_idle(ledger: &StorageLedger, started_at: Instant, records: u64) {
+    let longest = IDLE_PAUSE_PER_RECORD
+        .saturating_mul(u32::try_from(records).unwrap_or(u32::MAX))
+        .min(MAX_IDLE_PAUSE);
+    while !ledger.take_arrivals() && started_at.elapsed() < longest {
+        sleep(LOCAL_PAUSE).await;
+    }
 }
 
 /// Records from when parked events count. A worker does this for gateways that start later, or cannot write.
@@ -126,6 +144,7 @@ pub(super) async fn shared_parking(sources: UsageSources) {
                 &mut previous,
             )
             .await;
+            wait_while_idle(sources.ledger(), started_at, reader.records).await;
         }
     }
 }
@@ -236,4 +255,27 @@ fn disk_of<'a>(
                 ..Disk::default()
             }),
     )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn an_idle_gateway_reads_a_large_store_less_often() {
+        let ledger = StorageLedger::default();
+        for (records, has_arrival, seconds) in [
+            (0, false, 0),
+            (400, true, 0),
+            (400, false, 40),
+            (u64::MAX, false, 300),
+        ] {
+            if has_arrival {
+                ledger.record_arrival();
+            }
+            let started_at = Instant::now();
+            wait_while_idle(&ledger, started_at, records).await;
+            assert_eq!(started_at.elapsed().as_secs(), seconds);
+        }
+    }
 }
