@@ -14,16 +14,17 @@ use super::DynamoParking;
 use super::backlog_items::SHARDS;
 use super::record::{Item, as_text, primary_key, read, text};
 
-/// Adds an item of the index of parked keys, or of the index by age.
-fn add_item(item: &Item, usage: &mut UsageByTenant) -> Result<(), ParkingError> {
-    if let Some(record) = item.get("record").and_then(as_text) {
-        let record: KeyRecord = serde_json::from_str(record)?;
+/// Adds an item of the index of parked keys, or of the index by age. A damaged one must not lift the limits of all tenants.
+fn add_item(item: &Item, usage: &mut UsageByTenant) {
+    if let Some(stored) = item.get("record").and_then(as_text)
+        && let Ok(record) = serde_json::from_str::<KeyRecord>(stored)
+    {
         usage.add(&record.route.tenant, record.usage, false);
-    } else if let Some(stored) = item.get("usage").and_then(as_text) {
-        let (tenant, waiting): (String, KeyUsage) = serde_json::from_str(stored)?;
+    } else if let Some(stored) = item.get("usage").and_then(as_text)
+        && let Ok((tenant, waiting)) = serde_json::from_str::<(String, KeyUsage)>(stored)
+    {
         usage.add(&tenant, waiting, true);
     }
-    Ok(())
 }
 
 impl DynamoParking {
@@ -60,7 +61,7 @@ impl DynamoParking {
                 .await?;
             let mut usage = usage.lock().await;
             for item in &page {
-                add_item(item, &mut usage)?;
+                add_item(item, &mut usage);
             }
             let Some(last) = page.get(KEYS_PAGE - 1) else {
                 return Ok(());
