@@ -33,7 +33,7 @@ impl KeyUsage {
     }
 
     /// Counts an event whose record has `size` bytes.
-    pub(crate) fn add(&mut self, event: &Event, size: usize) {
+    pub fn add(&mut self, event: &Event, size: usize) {
         self.events += 1;
         self.bytes += stored_bytes(event, size);
     }

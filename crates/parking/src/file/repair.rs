@@ -236,6 +236,7 @@ fn count_entries(
                     ..KeyRecord::default()
                 });
             record.events += 1;
+            record.usage.add(&entry.event, stored.len());
             position.clone_into(&mut record.last);
             record.largest = record.largest.max(stored.len());
             if record.lists_all_routes() && !record.routes().any(|known| *known == route) {
@@ -268,6 +269,10 @@ fn corrected(
         record.oldest = counted.oldest;
         record.failure = None;
         record.interrupted = 0;
+    }
+    // A record with uncounted entries keeps its figures, because they may be older than the limits.
+    if record.usage.events >= record.events.min(counted.events) {
+        record.usage = counted.usage;
     }
     record.events = counted.events;
     record.last = record.last.max(counted.last);
@@ -317,4 +322,27 @@ fn rebuild_parked(
         keys.insert(&*group, &*serde_json::to_vec(&key)?)?;
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use hookgate_delivery::parking::usage::KeyUsage;
+
+    use super::*;
+
+    #[test]
+    fn lost_entries_no_longer_count_against_the_limits() {
+        let record = |events, counted| KeyRecord {
+            events,
+            usage: KeyUsage {
+                events: counted,
+                bytes: counted * 100,
+            },
+            ..KeyRecord::default()
+        };
+        for (before, after) in [(3, 2), (0, 0)] {
+            let repaired = corrected(record(3, before), record(2, 2), &mut Vec::new()).unwrap();
+            assert_eq!(repaired.usage, record(2, after).usage);
+        }
+    }
 }
