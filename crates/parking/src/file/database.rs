@@ -314,7 +314,9 @@ impl ParkingFile {
             self.switch_to(database, &temporary, &path)
                 .map_err(unusable)
         };
-        replace()
+        // redb panics at a damaged page, and the partial copy must not stay on the disk.
+        std::panic::catch_unwind(std::panic::AssertUnwindSafe(replace))
+            .unwrap_or_else(|_| Err(ParkingError::Damaged("a page cannot be read".into())))
             .map(|()| true)
             .inspect_err(|_| drop(fs::remove_file(&temporary)))
     }

@@ -79,6 +79,8 @@ fn rewrite_if_due(file: &ParkingFile) -> Result<(), ParkingError> {
     if !is_due || *next_rewrite > Some(started_at) {
         return Ok(());
     }
+    // This remains if redb panics at a damaged page.
+    *next_rewrite = Some(started_at + RETRY_AFTER);
     let result = expect_space(file).and_then(|()| file.rewrite(copy_tables));
     let pause = started_at.elapsed() * PAUSE_FACTOR;
     match result {

@@ -151,3 +151,16 @@ async fn a_deleted_tenant_is_erased_from_the_file_after_a_backup_and_a_restart()
     assert_eq!(key.first().await.unwrap().unwrap().entry.event.id(), "b1");
     assert_eq!(key.record().unwrap().events, 2);
 }
+
+#[tokio::test]
+async fn a_kill_during_a_rewrite_loses_no_event_and_leaves_no_copy() {
+    let (directory, parking) = file();
+    fill(&parking, "c", 2).await;
+    drop(parking);
+    let copy = directory.path().join("parking.rewritten");
+    std::fs::write(&copy, "unfinished").unwrap();
+    let parking = FileParking::open(directory.path()).unwrap();
+    assert!(!copy.exists());
+    worker(&parking).store.erase_traces("other").await.unwrap();
+    assert_eq!(amount(&parking).await.events, 2);
+}
