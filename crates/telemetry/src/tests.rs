@@ -33,6 +33,7 @@ fn used() -> Telemetry {
     telemetry.consumer_request("ReceiveMessage", "ok");
     telemetry.key_fetched("ok");
     telemetry.limited(&source, "rate");
+    telemetry.usage.set("t", "stored", 1, Some(2));
     telemetry.separate_queue_depth("large", 0);
     telemetry.reloaded(true);
     telemetry.backup_ended(true);
@@ -113,6 +114,8 @@ fn the_documented_metrics_match_the_code() {
 #[test]
 fn a_deleted_tenant_leaves_no_series() {
     let telemetry = used();
+    // The measurement removes these, once the tenant is gone.
+    telemetry.usage.set("t", "stored", 0, Some(2));
     for (deleted, remains) in [("other", true), ("t", false)] {
         telemetry.remove_tenant(deleted);
         assert_eq!(telemetry.encode().contains(r#"tenant="t""#), remains);
