@@ -176,9 +176,9 @@ def keys_of(struct, file):
     return set(re.findall(r"pub (?:r#)?(\w+):", body))
 
 
-# `max_backlog` needs `[parking]` in the gateway's configuration, which the module does not write.
+# `max_backlog` and `max_stored` need `[parking]` in the gateway's configuration, which the module need not write.
 for variable in ["limits", "tenant_limits"]:
-    odd = fields(variable, variables) ^ (keys_of("LimitsTable", "crates/schema/src/limits.rs") - {"max_backlog"})
+    odd = fields(variable, variables) ^ (keys_of("LimitsTable", "crates/schema/src/limits.rs") - {"max_backlog", "max_stored"})
     if odd:
         problems.append(f"modules/configuration: the keys of `{variable}` are not those of the code: {sorted(odd)}")
 

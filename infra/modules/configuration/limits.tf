@@ -10,10 +10,11 @@ locals {
   size_units   = { b = 1, k = 1000, m = pow(1000, 2), g = pow(1000, 3), ki = 1024, mi = pow(1024, 2), gi = pow(1024, 3) }
 
   limit_patterns = {
-    rate      = "(?i)^ *[0-9]*\\.?[0-9]+ *(/ *([1-9][0-9]* *)?(ms|s|secs?|seconds?|m|mins?|minutes?|h|hrs?|hours?|d|days?|w|weeks?) *)?$"
-    burst     = "^[1-9][0-9]*$"
-    max_body  = local.size_pattern
-    max_spill = local.size_pattern
+    rate              = "(?i)^ *[0-9]*\\.?[0-9]+ *(/ *([1-9][0-9]* *)?(ms|s|secs?|seconds?|m|mins?|minutes?|h|hrs?|hours?|d|days?|w|weeks?) *)?$"
+    burst             = "^[1-9][0-9]*$"
+    max_body          = local.size_pattern
+    max_spill         = local.size_pattern
+    history_retention = "(?i)^ *[0-9.]*[1-9][0-9.]* *[a-z]+( *[0-9.]+ *[a-z]+)* *$"
   }
 
   invalid_limits = flatten([

@@ -24,7 +24,7 @@ output "toml" {
 
   precondition {
     condition     = length(local.invalid_limits) == 0
-    error_message = "Invalid limits: ${join(", ", local.invalid_limits)}.\nhint: `rate` is a number per second or a string such as \"600/m\", `burst` is a whole number above 0, and `max_body` and `max_spill` are sizes above 0 with a unit, such as \"64KiB\"."
+    error_message = "Invalid limits: ${join(", ", local.invalid_limits)}.\nhint: `rate` is a number per second or a string such as \"600/m\", `burst` is a whole number above 0, `history_retention` is a time such as \"7days\", and `max_body` and `max_spill` are sizes above 0 with a unit, such as \"64KiB\"."
   }
 
   precondition {

@@ -88,10 +88,11 @@ variable "tenants" {
 variable "limits" {
   description = "Default limits of each tenant, for the `[limits]` section (see docs/guides/limits.md). `rate` is a number of new events per second, or a string such as `600/m`. `rate` and `burst` apply to each gateway task separately."
   type = object({
-    rate      = optional(string)
-    burst     = optional(number)
-    max_body  = optional(string)
-    max_spill = optional(string)
+    rate              = optional(string)
+    burst             = optional(number)
+    max_body          = optional(string)
+    max_spill         = optional(string)
+    history_retention = optional(string)
   })
   default = {}
 }
@@ -99,10 +100,11 @@ variable "limits" {
 variable "tenant_limits" {
   description = "Overrides of `limits`, keyed by tenant name. A tenant's `rate` also replaces the default `burst`, and `rate = 0` means no limit."
   type = map(object({
-    rate      = optional(string)
-    burst     = optional(number)
-    max_body  = optional(string)
-    max_spill = optional(string)
+    rate              = optional(string)
+    burst             = optional(number)
+    max_body          = optional(string)
+    max_spill         = optional(string)
+    history_retention = optional(string)
   }))
   default = {}
 
