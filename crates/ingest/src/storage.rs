@@ -23,6 +23,9 @@ const PARKING_GROWTH: u64 = 2;
 /// The free space from which the stores begin to reject all events, in bytes. On a small disk it is a tenth of the size.
 const UNUSABLE: u64 = 32 << 20;
 
+/// The same for a disk with the payload store, which stops earlier.
+const UNUSABLE_WITH_PAYLOADS: u64 = 256 << 20;
+
 /// The usage up to which a tenant is not the cause of a full disk, in bytes. On a small disk it is 1/128 of the size.
 const MIN_SHARE: u64 = 4 << 20;
 
@@ -53,8 +56,13 @@ pub struct Disk {
 impl Disk {
     /// Returns the space that is free, unreserved and above the level at which the stores stop.
     fn usable(self, reserved: u64) -> u64 {
+        let unusable = if self.has_payloads {
+            UNUSABLE_WITH_PAYLOADS
+        } else {
+            UNUSABLE
+        };
         self.free
-            .saturating_sub(reserved + UNUSABLE.min(self.total / 10))
+            .saturating_sub(reserved + unusable.min(self.total / 10))
     }
 
     /// Returns the space that can be used before shares apply.

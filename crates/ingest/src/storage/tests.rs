@@ -166,3 +166,14 @@ fn events_that_another_limit_rejects_keep_no_space_reserved() {
         ledger.release("busy", EVENT);
     }
 }
+
+#[test]
+fn the_shares_end_where_the_payload_store_stops() {
+    let disk = Disk {
+        total: 4096 * MIB,
+        free: 300 * MIB,
+        has_payloads: true,
+        ..Disk::default()
+    };
+    assert_eq!(disk.usable(0), 44 * MIB);
+}
