@@ -3,6 +3,7 @@
 use std::error::Error;
 use std::fmt;
 
+use aws_runtime::retries::classifiers::{THROTTLING_ERRORS, TRANSIENT_ERRORS};
 use aws_smithy_runtime_api::client::orchestrator::HttpResponse;
 use aws_smithy_runtime_api::client::result::SdkError;
 use aws_smithy_types::error::metadata::ProvideErrorMetadata;
@@ -27,6 +28,10 @@ impl CallFailure {
         match status {
             _ if status == 429 || is_throttle(code) => Self::Busy(text),
             500..600 => Self::Ambiguous(text),
+            // The SDK retries these codes, but not all of them rule out that the request was applied.
+            _ if THROTTLING_ERRORS.contains(&code) || TRANSIENT_ERRORS.contains(&code) => {
+                Self::Ambiguous(text)
+            }
             _ => Self::Rejected(text),
         }
     }

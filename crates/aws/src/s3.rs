@@ -67,10 +67,11 @@ impl Bucket {
         })
     }
 
-    /// Creates or replaces an object. `headers` are added to the request.
+    /// Creates or replaces an object. `headers` and a checksum are added to the request.
     pub async fn put(self, key: &str, body: Bytes, headers: HeaderMap) -> Result<(), S3Error> {
         let mut transport = Transport::new(self);
         transport.headers = headers;
+        transport.sends_checksum = true;
         transport.store()?.put(&path(key)?, body.into()).await?;
         Ok(())
     }

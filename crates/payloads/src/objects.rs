@@ -1,10 +1,12 @@
 //! The interface between the payload store and a directory or a bucket.
 
 use std::io;
+use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
 pub use hookgate_interfaces::payloads::{KEPT_PREFIX, ListedObject};
+use hookgate_message::MAX_LARGE_BODY;
 
 /// The area of the bodies of pointer messages.
 pub const LARGE: &str = "large/";
@@ -17,6 +19,11 @@ pub(crate) fn is_valid_key(key: &str) -> bool {
     key.split('/').all(|part| {
         !matches!(part, "" | "." | "..") && part.len() <= 255 && part.bytes().all(is_plain)
     })
+}
+
+/// Returns the time that a transfer may take: a second for each MiB.
+pub(crate) fn transfer_time(bytes: usize) -> Duration {
+    Duration::from_secs((bytes.min(2 * MAX_LARGE_BODY) >> 20) as u64)
 }
 
 /// A durable, strongly consistent store of objects. Callers pass only valid keys.

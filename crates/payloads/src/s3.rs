@@ -1,6 +1,7 @@
 //! Stores objects below a prefix in S3.
 
 use std::io;
+use std::pin::pin;
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -8,17 +9,21 @@ use bytes::Bytes;
 use hookgate_aws::AwsSettings;
 use hookgate_aws::reader::{AwsReader, ReadError};
 use hookgate_aws::s3::{Bucket, S3Error};
+use hookgate_message::MAX_LARGE_BODY;
 use http::{HeaderMap, StatusCode};
 use tokio::sync::Mutex;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
-use crate::objects::{ListedObject, Objects};
+use crate::objects::{ListedObject, Objects, transfer_time};
 
 /// The timeout for connecting, and for obtaining credentials.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The maximum delay before each retry, in milliseconds.
 const RETRY_DELAYS: [u64; 2] = [50, 400];
+
+/// The time after which a request is repeated, besides the time for its transfer. S3's performance guide recommends it.
+const SLOW_REQUEST: Duration = Duration::from_secs(2);
 
 pub(crate) struct S3Objects {
     bucket: String,
@@ -51,25 +56,41 @@ impl S3Objects {
         Bucket::new(&reader.session().await?, &self.bucket, None)
     }
 
-    /// Runs an idempotent operation, again after temporary failures. Returns `None` if its object does not exist.
-    async fn run<T, F>(&self, operation: impl Fn(Bucket) -> F) -> io::Result<Option<T>>
+    /// Runs an idempotent operation, again after temporary failures. `size` is the most that it transfers. Returns `None` if its
+    /// object does not exist.
+    async fn run<T, F>(&self, size: usize, operation: impl Fn(Bucket) -> F) -> io::Result<Option<T>>
     where
         F: Future<Output = Result<T, S3Error>>,
     {
         let bucket = self.bucket().await.map_err(io::Error::other)?;
+        let patience = SLOW_REQUEST + transfer_time(size);
+        let attempt = || repeat_if_slow(patience, || operation(bucket.clone()));
         for delay in RETRY_DELAYS {
-            match classify(operation(bucket.clone()).await) {
+            match classify(attempt().await) {
                 Err(error) if error.is_transient() => {}
                 result => return result.map_err(io::Error::other),
             }
             sleep(Duration::from_millis(fastrand::u64(delay / 2..=delay))).await;
         }
-        classify(operation(bucket).await).map_err(io::Error::other)
+        classify(attempt().await).map_err(io::Error::other)
     }
 
     /// Returns the XML of the bucket's lifecycle configuration, if it has one.
     pub async fn lifecycle(&self) -> io::Result<Option<Bytes>> {
-        self.run(Bucket::lifecycle).await
+        self.run(0, Bucket::lifecycle).await
+    }
+}
+
+/// Sends a second request if the first has no result after `patience`, and returns the earlier result. The first one continues,
+/// so that a server which is always that slow still works.
+async fn repeat_if_slow<F: Future>(patience: Duration, request: impl Fn() -> F) -> F::Output {
+    let mut first = pin!(request());
+    if let Ok(result) = timeout(patience, &mut first).await {
+        return result;
+    }
+    tokio::select! {
+        result = first => result,
+        result = Box::pin(request()) => result,
     }
 }
 
@@ -90,20 +111,27 @@ fn classify<T>(result: Result<T, S3Error>) -> Result<Option<T>, ReadError> {
 impl Objects for S3Objects {
     async fn put(&self, key: &str, bytes: Bytes) -> io::Result<()> {
         let key = self.full_key(key);
-        let put = self.run(|bucket| bucket.put(&key, bytes.clone(), HeaderMap::new()));
+        let put = self.run(bytes.len(), |bucket| {
+            bucket.put(&key, bytes.clone(), HeaderMap::new())
+        });
         put.await?.ok_or(io::ErrorKind::NotFound.into())
     }
 
     async fn get(&self, key: &str, limit: usize) -> io::Result<Option<Bytes>> {
         let key = self.full_key(key);
-        let object = self.run(|bucket| bucket.get(&key, limit, None)).await?;
+        let object = self
+            .run(limit, |bucket| bucket.get(&key, limit, None))
+            .await?;
         Ok(object.map(|(content, _)| content))
     }
 
     async fn copy(&self, from: &str, to: &str) -> io::Result<bool> {
         let source = self.full_key(from);
         let target = self.full_key(to);
-        match self.run(|bucket| bucket.copy(&source, &target)).await {
+        match self
+            .run(MAX_LARGE_BODY, |bucket| bucket.copy(&source, &target))
+            .await
+        {
             Ok(copied) => Ok(copied.is_some()),
             // Some compatible servers report a missing source as an invalid argument.
             Err(error) => self.get(from, 0).await?.map_or(Ok(false), |_| Err(error)),
@@ -112,7 +140,7 @@ impl Objects for S3Objects {
 
     async fn delete(&self, key: &str) -> io::Result<()> {
         let key = self.full_key(key);
-        self.run(|bucket| bucket.delete(&key)).await.map(drop)
+        self.run(0, |bucket| bucket.delete(&key)).await.map(drop)
     }
 
     async fn list(
@@ -121,7 +149,9 @@ impl Objects for S3Objects {
         token: Option<String>,
     ) -> io::Result<(Vec<ListedObject>, Option<String>)> {
         let prefix = self.full_key(prefix);
-        let page = self.run(|bucket| bucket.list(&prefix, token.clone())).await;
+        let page = self
+            .run(0, |bucket| bucket.list(&prefix, token.clone()))
+            .await;
         let page = page?.ok_or(io::ErrorKind::NotFound)?;
         let objects = page.result.objects.iter().filter_map(|object| {
             let key = object.location.as_ref().strip_prefix(&self.prefix)?;
@@ -132,5 +162,25 @@ impl Objects for S3Objects {
         });
         let next = page.page_token.filter(|token| !token.is_empty());
         Ok((objects.collect(), next))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::cell::Cell;
+
+    use tokio::time::Instant;
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_slow_request_is_repeated_and_the_earlier_result_counts() {
+        for (latencies, expected) in [([1, 1], (1, 1)), ([60, 1], (2, 3)), ([3, 3], (2, 3))] {
+            let sent = Cell::new(0);
+            let request = || sleep(Duration::from_secs(latencies[sent.replace(sent.get() + 1)]));
+            let started = Instant::now();
+            repeat_if_slow(SLOW_REQUEST, request).await;
+            assert_eq!((sent.get(), started.elapsed().as_secs()), expected);
+        }
     }
 }

@@ -14,19 +14,19 @@ use tokio::time::timeout;
 
 use crate::directory::Directory;
 use crate::location::PayloadLocation;
-use crate::objects::{ListedObject, Objects, is_valid_key};
+use crate::objects::{ListedObject, Objects, is_valid_key, transfer_time};
 use crate::s3::S3Objects;
 
 const LOG_TARGET: &str = "hookgate::payloads";
 
-/// The timeout of an operation. A second is added for each MiB.
+/// The timeout of an operation, besides the time for its transfer.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The timeout for listing a directory, which is not divided into pages.
 const WALK_TIMEOUT: Duration = Duration::from_mins(10);
 
 pub(crate) fn timeout_for(bytes: usize) -> Duration {
-    TIMEOUT + Duration::from_secs((bytes.min(2 * MAX_LARGE_BODY) >> 20) as u64)
+    TIMEOUT + transfer_time(bytes)
 }
 
 /// A process's access to the payload store. Failures are counted and logged here.

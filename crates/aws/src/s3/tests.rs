@@ -46,6 +46,31 @@ async fn a_key_is_escaped_once_and_an_error_omits_the_session_token() {
 }
 
 #[tokio::test]
+async fn every_upload_has_a_signed_checksum() {
+    let (bucket, request) = responding(200, String::new()).await;
+    bucket
+        .put("a", Bytes::new(), HeaderMap::new())
+        .await
+        .unwrap();
+    let request = request.await.unwrap();
+    assert!(request.contains("content-md5: 1B2M2Y8AsgTpgAmY7PhCfg==\r\n"));
+    assert!(request.contains(";content-md5;"));
+}
+
+#[tokio::test]
+async fn the_errors_that_the_sdk_retries_are_transient() {
+    for (code, is_transient) in [
+        ("RequestTimeout", true),
+        ("PriorRequestNotComplete", true),
+        ("InvalidRequest", false),
+    ] {
+        let (bucket, _) = responding(400, format!("<Error><Code>{code}</Code></Error>")).await;
+        let error = bucket.delete("a").await.unwrap_err();
+        assert_eq!(error.classify("S3").is_transient(), is_transient, "{code}");
+    }
+}
+
+#[tokio::test]
 async fn a_copy_succeeds_only_with_a_result() {
     for (xml, is_copied) in [(" ", false), ("<CopyObjectResult/>", true)] {
         let (bucket, _) = responding(200, xml.into()).await;

@@ -7,12 +7,14 @@ use std::fmt;
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use data_encoding::BASE64;
 use hookgate_net::error_chain;
 use hookgate_process::priority::lower_if_large;
 use http::header::{CONTENT_LENGTH, ETAG};
 use http::{HeaderMap, HeaderValue, Method, Request, Response, Uri};
 use http_body_util::BodyExt as _;
 use hyper::body::Body as _;
+use md5::{Digest as _, Md5};
 use object_store::ClientOptions;
 use object_store::aws::{AmazonS3, AmazonS3Builder};
 use object_store::client::{
@@ -35,6 +37,9 @@ pub(super) struct Transport {
     bucket: Bucket,
     /// Additional request headers.
     pub headers: HeaderMap,
+    /// Whether to send `Content-MD5`. A bucket with Object Lock requires a checksum, and some compatible stores reject the newer
+    /// `x-amz-checksum-*` headers.
+    pub sends_checksum: bool,
     /// The size after which a response's body is cut off.
     pub limit: usize,
     /// Validates the body of a successful response before the library parses it.
@@ -46,6 +51,7 @@ impl Transport {
         Self {
             bucket,
             headers: HeaderMap::new(),
+            sends_checksum: false,
             limit: MAX_XML,
             prepare_body: Ok,
         }
@@ -68,6 +74,7 @@ impl Transport {
 
     async fn sign(&self, mut request: Request<Bytes>) -> Result<Request<Bytes>, S3Error> {
         let bucket = self.bucket.clone();
+        let sends_checksum = self.sends_checksum;
         // The signature covers a digest of the body, which may take many milliseconds.
         let signed = tokio::task::spawn_blocking(move || {
             let scope = SigningScope {
@@ -76,6 +83,11 @@ impl Transport {
                 service: Service::S3.name(),
             };
             lower_if_large(request.body().len(), || {
+                if sends_checksum {
+                    let checksum = BASE64.encode(&Md5::digest(request.body()));
+                    let checksum = HeaderValue::try_from(checksum).map_err(S3Error::invalid)?;
+                    request.headers_mut().insert("content-md5", checksum);
+                }
                 sigv4::sign(
                     &mut request,
                     bucket.credentials,

@@ -9,7 +9,7 @@ use std::time::Duration;
 use aws_config::SdkConfig;
 use aws_config::retry::RetryConfig;
 use aws_sdk_sqs::config::{Credentials, ProvideCredentials as _};
-use data_encoding::{BASE64, HEXLOWER};
+use data_encoding::HEXLOWER;
 use hookgate_aws::endpoint::{NoEndpoint, Service, bucket_url};
 use hookgate_aws::s3::{Bucket, S3Error};
 use hookgate_delivery::outcome::{Failure, chain};
@@ -18,7 +18,6 @@ use hookgate_worker_aws::client::{AccessKey, ClientSettings};
 use http::header::CONTENT_TYPE;
 use http::{HeaderMap, HeaderValue};
 use http_body_util::Full;
-use md5::{Digest as _, Md5};
 use ring::digest::{SHA256, digest};
 use tokio::sync::{Mutex, OnceCell};
 
@@ -214,12 +213,8 @@ impl Stage {
             .replace('T', "/")
             .replace([':', 'Z'], "");
         let key = format!("{time}-{}.ndjson", &hash[..32]);
-        // A bucket with Object Lock requires a checksum. Some compatible stores reject the newer `x-amz-checksum-*`
-        // headers, so this request uses `Content-MD5`.
-        let checksum = HeaderValue::try_from(BASE64.encode(&Md5::digest(&body)));
         let ndjson = HeaderValue::from_static("application/x-ndjson");
-        let mut headers = HeaderMap::from_iter([(CONTENT_TYPE, ndjson)]);
-        headers.insert("content-md5", checksum.expect("base64 is ASCII"));
+        let headers = HeaderMap::from_iter([(CONTENT_TYPE, ndjson)]);
         let result = bucket.put(&key, body.into(), headers).await;
         result.map_err(|error| {
             let mut message = format!("cannot write to {}: {error}", self.settings.location);
@@ -238,6 +233,7 @@ mod tests {
     use std::sync::atomic::{AtomicUsize, Ordering};
 
     use bytes::Bytes;
+    use data_encoding::BASE64;
     use hookgate_delivery::destination::Deliver as _;
     use hookgate_delivery::event::Event;
     use hookgate_delivery::testing::sample;
@@ -247,6 +243,7 @@ mod tests {
     use hyper::server::conn::http1;
     use hyper::service::service_fn;
     use hyper_util::rt::TokioIo;
+    use md5::{Digest as _, Md5};
     use tokio::net::TcpListener;
 
     use super::super::{Dialect, Merge, MergeSettings, MergeTarget, Statements};
