@@ -22,7 +22,7 @@ mod state;
 pub(crate) mod status;
 mod tenants;
 mod throttle;
-pub(crate) mod usage;
+mod usage;
 
 use std::net::IpAddr;
 use std::sync::Arc;

@@ -3,6 +3,7 @@
 pub(crate) mod delivery;
 pub(crate) mod plugins;
 pub(crate) mod preview;
+pub(crate) mod usage;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

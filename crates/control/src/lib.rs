@@ -42,7 +42,6 @@ mod time;
 
 pub use access::{Actor, Role};
 pub use api::status::Backlog;
-pub use api::usage::{HistoryUsage, LimitUsage, Usage};
 pub use api::{Api, ApiBody, SignIn, WARNINGS_HEADER, openapi};
 pub use error::{ControlError, ControlLoss};
 pub use follower::{Deletion, Follower};
@@ -56,6 +55,7 @@ pub use host::plugins::{PluginHost, StagedPlugin};
 pub use host::preview::{
     DestinationPreview, EventPreview, PreviewInput, RequestPreview, RoutePreview,
 };
+pub use host::usage::{HistoryUsage, LimitUsage, Usage};
 pub use host::{
     ControlSettings, Host, Provider, ProviderOption, ProviderSecret, SingleSignOn, TenantChange,
     Validation,

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use super::preview::{EventPreview, PreviewInput};
-use crate::api::usage::Usage;
+use crate::host::usage::Usage;
 use crate::model::document::TenantConfig;
 
 /// The reason why an operation on destinations or parked keys failed.

@@ -23,6 +23,7 @@ pub mod record;
 pub mod route_check;
 pub mod settings;
 pub mod store;
+pub(crate) mod usage;
 mod writer;
 
 use std::collections::BTreeMap;

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::route_check::RouteCheck;
 use crate::clock::{milliseconds, wall_ms};
 use crate::event::Event;
-use crate::parking::usage::KeyUsage;
+use crate::parking::backlog::usage::KeyUsage;
 use crate::parking::{FailureRecord, ParkingError, checksum, damaged, lease_duration};
 
 /// The maximum length of [`KeyRecord::earlier_routes`], which bounds the size of a record.

@@ -8,8 +8,8 @@ use async_trait::async_trait;
 
 use super::record::{BacklogEntry, BacklogId, KeyRecord, PlacedEntry};
 use crate::parking::ParkingError;
+use crate::parking::backlog::usage::UsageByTenant;
 use crate::parking::store::ParkedStore;
-use crate::parking::usage::UsageByTenant;
 
 /// The backlog of a built-in parking store. It has no public methods.
 #[derive(Clone)]

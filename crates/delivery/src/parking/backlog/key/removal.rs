@@ -5,7 +5,7 @@ use crate::clock::wall_ms;
 use crate::parking::ParkingError;
 use crate::parking::backlog::record::{BacklogState, KeyRecord, PlacedEntry, RetryRate};
 use crate::parking::backlog::store::{KeyChange, after_position};
-use crate::parking::usage::stored_bytes;
+use crate::parking::backlog::usage::stored_bytes;
 
 const LOG_TARGET: &str = "hookgate_consumer::work";
 
