@@ -10,6 +10,7 @@ use hookgate_delivery::parking::backlog::settings::ENABLED;
 
 use super::troubles::seconds;
 use super::*;
+use crate::reshape::script::Script;
 use crate::routing::route::RouteIndex;
 use crate::routing::route::unmatched::Unmatched;
 use crate::routing::tenant::{TenantMode, TenantRouting};
@@ -32,6 +33,8 @@ struct Fleet {
     /// The routes with which the worker starts, instead of those by tenant.
     first_routes: Option<Vec<Route>>,
     unmatched: Unmatched,
+    /// The filter of every route.
+    filter: Option<Script>,
 }
 
 impl Fleet {
@@ -53,6 +56,7 @@ impl Fleet {
             sequence: 0.into(),
             first_routes: None,
             unmatched: Unmatched::Park,
+            filter: None,
         }
     }
 
@@ -93,7 +97,8 @@ impl Fleet {
     fn routing(&self, routes: Vec<Route>) -> Routing<Effects> {
         let named = |(name, call): (&String, &Effects)| (name.clone(), destination(call.clone()));
         let destinations = self.destinations.iter().map(named).collect();
-        let mut index = RouteIndex::new(routes);
+        let filtered = routes.into_iter().map(|route| (route, self.filter.clone()));
+        let mut index = RouteIndex::with_filters(filtered);
         index.unmatched.default = self.unmatched;
         Routing::new(destinations, BTreeMap::new(), index, Backoff::default())
     }

@@ -3,6 +3,10 @@
 mod upgrade;
 mod without_backlog;
 
+use hookgate_delivery::parking::backlog::record::BacklogState;
+use hookgate_template::Input;
+use hookgate_template::program::{Item, Program, ProgramError};
+
 use super::*;
 
 /// Returns routes that send every event to the destinations in `names`, which are separated by `+`. Without names, they
@@ -219,6 +223,51 @@ async fn a_change_that_no_worker_saw_copies_the_backlog_once_and_keeps_it() {
     fleet.run_scenario(async |_| sleep(seconds(30)).await).await;
     assert_eq!(fleet.seen("b"), numbered("e", 3));
     assert_eq!(fleet.rig.amount().await.events, 0);
+}
+
+/// A filter that passes only the events without a body.
+struct HasNoBody;
+
+impl Program for HasNoBody {
+    fn run(&self, input: &Input) -> Result<Vec<Item>, ProgramError> {
+        let passed = input.event().body.is_empty().then(|| Item {
+            body: "true".into(),
+            ..Item::default()
+        });
+        Ok(Vec::from_iter(passed))
+    }
+
+    fn run_briefly(&self, input: &Input) -> Option<Vec<Item>> {
+        self.run(input).ok()
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_retry_ends_if_the_new_routes_filter_excludes_the_event() {
+    let mut fleet = Fleet::new([("a", ms(1)), ("b", ms(1))]);
+    fleet.destinations["a"].fail("e0", Failure::Permanent("no".into()), 1);
+    fleet.send("a", "e", "e0");
+    fleet.run_scenario(async |_| sleep(seconds(10)).await).await;
+
+    fleet.first_routes = Some(route_all_to("b"));
+    fleet.filter = Some(Script {
+        program: Arc::new(HasNoBody),
+        reads_body: true,
+        ..Script::invalid_filter()
+    });
+    fleet.rig.stop = CancellationToken::new();
+    fleet
+        .run_scenario(async |work| {
+            sleep(seconds(10)).await;
+            run_command(&*fleet.rig.parking, CommandKind::Retry, None).await;
+            sleep(seconds(30)).await;
+            let store = &work.backlog.as_ref().unwrap().backlog.store;
+            let records = store.records("e").await.unwrap();
+            let states: Vec<_> = records.iter().map(|record| record.state).collect();
+            assert_eq!(states, [BacklogState::Parked]);
+        })
+        .await;
+    assert!(fleet.seen("b").is_empty());
 }
 
 #[tokio::test(start_paused = true)]
