@@ -6,6 +6,8 @@
 //!
 //! Once less than a quarter of a disk is free and unreserved, no tenant may use more than is left. That stops the largest
 //! tenant first, and each further one leaves half of the rest.
+//!
+//! Held and parked events get their destinations later, so the worker reserves the space for their copies when it routes them.
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -98,6 +100,8 @@ pub struct MeasuredUsage {
     pub parked_events: u64,
     /// The size of both in bytes, with their large bodies.
     pub parking_bytes: u64,
+    /// The part of `parking_bytes` that has yet to be copied to the backlogs of its destinations.
+    pub unrouted_bytes: u64,
     /// The other data.
     pub local: LocalUsage,
 }
@@ -134,6 +138,8 @@ pub(crate) struct SpaceRequest {
 struct AdmittedBytes {
     messages: u64,
     payloads: u64,
+    /// The backlog entries that have been written for held and parked events.
+    copies: u64,
 }
 
 #[derive(Clone, Copy, Default)]
@@ -142,6 +148,8 @@ struct TenantAccount {
     /// The events that the running measurement will include, and the later ones.
     earlier: AdmittedBytes,
     recent: AdmittedBytes,
+    /// The size of the backlog entries that are being written for held and parked events.
+    copying: u64,
     /// The fan-out with which the reservations were computed.
     fan_out: u64,
     /// The fan-out of the current routes. It is computed once per measurement, because that takes long with many routes.
@@ -159,9 +167,14 @@ impl TenantAccount {
         self.earlier.payloads + self.recent.payloads
     }
 
+    fn unmeasured_copies(&self) -> u64 {
+        self.copying + self.earlier.copies + self.recent.copies
+    }
+
     fn reserved_on(&self, disk: Disk) -> u64 {
+        let entries = self.expected_entries() + self.unmeasured_copies();
         u64::from(disk.has_queue) * (self.earlier.messages + self.recent.messages)
-            + u64::from(disk.has_parking) * self.expected_entries() * PARKING_GROWTH
+            + u64::from(disk.has_parking) * entries * PARKING_GROWTH
             + u64::from(disk.has_payloads) * self.unmeasured_payloads()
     }
 }
@@ -280,6 +293,39 @@ impl StorageLedger {
         }
     }
 
+    /// Reserves space for the backlog entries of a held or parked event, or returns `false` if the event must wait. After a
+    /// success, the caller must call [`Self::finish_copies`].
+    ///
+    /// Only routed entries count against the share, because waiting would never free the space of the unrouted events. For the
+    /// same reason, a tenant with few routed entries may copy an event of any size.
+    pub fn admit_copies(&self, tenant: &str, bytes: u64) -> bool {
+        let LedgerState { accounts, disks } = &mut *self.state();
+        let account = accounts.entry(TenantId::named(tenant)).or_default();
+        if let Some((disk, reserved)) = disks.iter_mut().find(|(disk, _)| disk.has_parking) {
+            let usage = account.measured;
+            let routed = usage.parking_bytes.saturating_sub(usage.unrouted_bytes)
+                + account.unmeasured_copies() * PARKING_GROWTH;
+            let added = bytes * PARKING_GROWTH;
+            let after = *reserved + added;
+            let exceeds_share = disk.unshared(after) == 0 && routed + added > disk.usable(after);
+            if exceeds_share && routed > disk.min_share() && self.shares_disks() {
+                self.near_limit.notify_waiters();
+                return false;
+            }
+            *reserved = after;
+        }
+        account.copying += bytes;
+        true
+    }
+
+    /// Records that admitted copies are no longer being written. Their space stays reserved until it has been measured.
+    pub fn finish_copies(&self, tenant: &str, bytes: u64) {
+        let accounts = &mut self.state().accounts;
+        let account = accounts.entry(TenantId::named(tenant)).or_default();
+        account.copying = account.copying.saturating_sub(bytes);
+        account.recent.copies += bytes;
+    }
+
     /// Like [`Self::admit`], for a write to the spill. Returns the maximum size of the tenant's spill, and the limit that sets it.
     pub(crate) fn admit_to_spill(
         &self,
@@ -361,6 +407,7 @@ impl StorageLedger {
             let recent = std::mem::take(&mut account.recent);
             account.earlier.messages += recent.messages;
             account.earlier.payloads += recent.payloads;
+            account.earlier.copies += recent.copies;
             account.current_fan_out = None;
         }
     }
@@ -376,6 +423,7 @@ impl StorageLedger {
             account.earlier = AdmittedBytes::default();
             account.measured != MeasuredUsage::default()
                 || account.recent != AdmittedBytes::default()
+                || account.copying > 0
         });
         let reserved = |disk| {
             accounts

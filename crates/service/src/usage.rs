@@ -7,6 +7,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, OnceLock, Weak};
 
 use hookgate_control::{LimitUsage, Usage};
+use hookgate_engine::work::backlog::{SpaceCheck, SpaceReservation};
 use hookgate_ingest::pipeline::Gateway;
 use hookgate_ingest::storage::{StorageLedger, TenantFacts};
 use hookgate_ingest::tenants::TenantLimits;
@@ -41,6 +42,35 @@ impl TenantFacts for RunningTenants {
     }
 }
 
+/// The space for the backlog entries that the worker is writing.
+struct ReservedCopies {
+    gateway: Arc<Gateway<Backends>>,
+    tenant: String,
+    bytes: u64,
+}
+
+impl Drop for ReservedCopies {
+    fn drop(&mut self) {
+        let ledger = &self.gateway.pressure.storage;
+        ledger.finish_copies(&self.tenant, self.bytes);
+    }
+}
+
+fn reserve_copies(
+    gateway: Arc<Gateway<Backends>>,
+    tenant: &str,
+    bytes: u64,
+) -> Option<SpaceReservation> {
+    if !gateway.pressure.storage.admit_copies(tenant, bytes) {
+        return None;
+    }
+    Some(Box::new(ReservedCopies {
+        gateway,
+        tenant: tenant.to_owned(),
+        bytes,
+    }))
+}
+
 /// The stores that the tasks read.
 #[derive(Clone)]
 struct UsageSources {
@@ -48,11 +78,21 @@ struct UsageSources {
     /// A reload can start the worker.
     worker: Arc<OnceLock<WorkerInstance>>,
     remote_parking: Option<ParkingHandle>,
+    space: Arc<OnceLock<SpaceCheck>>,
 }
 
 impl UsageSources {
     fn ledger(&self) -> &StorageLedger {
         &self.gateway.pressure.storage
+    }
+
+    /// Lets the worker reserve space in the ledger.
+    fn allow_copies(&self) {
+        let gateway = Arc::downgrade(&self.gateway);
+        let check: SpaceCheck = Box::new(move |tenant: &str, bytes: u64| {
+            reserve_copies(gateway.upgrade()?, tenant, bytes)
+        });
+        self.space.get_or_init(|| check);
     }
 
     fn parking(&self) -> Option<ParkingHandle> {
@@ -69,9 +109,11 @@ pub(super) fn start(service: &Service, settings: &Settings) -> JoinSet<()> {
         gateway: Arc::clone(&service.gateway),
         worker: Arc::clone(&service.worker.slot),
         remote_parking: service.remote_parking.iter().flatten().next().cloned(),
+        space: Arc::clone(&service.worker.space),
     };
     let mut tasks = JoinSet::new();
     if settings.role == Role::Worker {
+        sources.allow_copies();
         tasks.spawn(measure::record_start(sources));
         return tasks;
     }

@@ -15,6 +15,7 @@ use hookgate_backend::queue::{Browse, LimitsStatus};
 use hookgate_control::Follower;
 use hookgate_embedded::Embedded;
 use hookgate_engine::pending_reload::PendingReload;
+use hookgate_engine::work::backlog::SpaceCheck;
 use hookgate_history::Recorder;
 use hookgate_listeners::admin::WorkerSlot;
 use hookgate_settings::WorkerParts;
@@ -29,6 +30,8 @@ use super::stores::StoreGuard;
 pub(super) struct WorkerHost {
     pub slot: WorkerSlot,
     pub stores: StoreGuard,
+    /// Set once the tenants' usage is known. Until then, no held or parked event is copied to several backlogs.
+    pub space: Arc<OnceLock<SpaceCheck>>,
     /// Set if the worker reaches its queue over the network.
     remote: OnceLock<RemoteQueues>,
     embedded: Option<Arc<Embedded>>,
@@ -55,6 +58,7 @@ impl WorkerHost {
         Self {
             slot: WorkerSlot::default(),
             stores,
+            space: Arc::default(),
             remote: OnceLock::new(),
             embedded,
             history,
@@ -153,6 +157,12 @@ impl WorkerHost {
     }
 
     fn spawn(&self, admin: SocketAddr) {
+        if let Some(worker) = self.slot.get() {
+            let space = Arc::clone(&self.space);
+            worker.check_space_with(Box::new(move |tenant: &str, bytes: u64| {
+                space.get().and_then(|check| check(tenant, bytes))
+            }));
+        }
         if let Some((worker, pending)) = self.slot.get().zip(self.pending_reload.get()) {
             worker.follow_file(pending);
         }

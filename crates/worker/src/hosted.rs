@@ -9,7 +9,7 @@ use hookgate_delivery::breaker::state_name;
 use hookgate_delivery::clock::wall_ms;
 use hookgate_delivery::parking::ParkingError;
 use hookgate_engine::routing::ActiveDestination;
-use hookgate_engine::work::backlog::BacklogRuntime;
+use hookgate_engine::work::backlog::{BacklogRuntime, SpaceCheck};
 use hookgate_parking::any::AnyParking;
 use hookgate_process::admin::AdminResponse;
 use http::request::Parts;
@@ -144,6 +144,13 @@ impl WorkerInstance {
     /// Returns whether the last request to receive messages succeeded.
     pub fn is_ready(&self) -> bool {
         self.work.telemetry.is_ready()
+    }
+
+    /// Sets the function with which the worker reserves space to route held and parked events. Call this before the worker runs.
+    pub fn check_space_with(&self, check: SpaceCheck) {
+        if let Some(backlog) = &self.work.backlog {
+            backlog.space.get_or_init(|| check);
+        }
     }
 
     /// Returns whether any route names notifications.

@@ -146,6 +146,7 @@ impl UsageMeter {
         let mut usage = store.usage().await?;
         for key in self.keys.values() {
             usage.add(&key.tenant, key.usage, false);
+            usage.mark_unrouted(&key.tenant, key.usage);
         }
         Ok(usage)
     }

@@ -34,9 +34,10 @@ mod sweep;
 mod turn;
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use arc_swap::ArcSwap;
+use hookgate_delivery::event::Event;
 use hookgate_delivery::parking::backlog::Backlog;
 use hookgate_delivery::parking::backlog::record::BacklogId;
 use hookgate_delivery::parking::{KEYS_PAGE, Parking};
@@ -46,16 +47,25 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use super::fair_budget::{Excess, FairBudget};
+use super::live_routing::source_of;
 use super::shared_message::{SharedMessage, WeakMap};
 use crate::limits::Limits;
 
 /// The total size of the entries that are being written. Other tenants' writes wait for about this much.
 const WRITE_BYTES: usize = 4 << 20;
 
+/// Keeps space in the parking store reserved until it is dropped.
+pub type SpaceReservation = Box<dyn Send + Sync>;
+
+/// Reserves this many bytes for new entries of the named tenant. The result is `None` if the tenant must wait.
+pub type SpaceCheck = Box<dyn Fn(&str, u64) -> Option<SpaceReservation> + Send + Sync>;
+
 /// A worker's backlog, with the state of the tasks that fill and drain it.
 pub struct BacklogRuntime {
     /// The store and its latest snapshot.
     pub backlog: Backlog,
+    /// Set if the tenants have shares of the store's disk.
+    pub space: OnceLock<SpaceCheck>,
     limits: Limits,
     /// The tasks that deliver entries. The worker waits for them at shutdown.
     tasks: TaskTracker,
@@ -101,6 +111,7 @@ impl BacklogRuntime {
         Some(Arc::new(Self {
             retries: (sender, receiver.into()),
             backlog: Backlog::new(parking.backlog()?.0),
+            space: OnceLock::new(),
             limits: limits.clone(),
             tasks: TaskTracker::new(),
             abort: ArcSwap::default(),
@@ -122,6 +133,22 @@ impl BacklogRuntime {
             messages: WeakMap::default(),
             load: patience::WorkerLoad::new(limits.max_in_flight),
         }))
+    }
+
+    /// Reserves the space to copy a held or parked event to the backlogs of `destinations`. Returns `None` if the event must
+    /// wait. A single copy never waits, because it replaces the original.
+    pub(crate) fn reserve_copies(
+        &self,
+        event: &Event,
+        destinations: &[&str],
+    ) -> Option<SpaceReservation> {
+        let Some(check) = self.space.get().filter(|_| destinations.len() > 1) else {
+            return Some(Box::new(()));
+        };
+        // Each entry lists the destinations twice, with quotes and commas.
+        let names: usize = destinations.iter().map(|name| 2 * (name.len() + 3)).sum();
+        let bytes = (event.size() + names) as u64 * destinations.len() as u64;
+        check(source_of(event).0, bytes)
     }
 
     fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {

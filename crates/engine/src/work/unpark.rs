@@ -15,6 +15,7 @@ use hookgate_delivery::parking::{FailureRecord, ParkedEvent, Parking, is_finishe
 use hookgate_interfaces::payloads::PayloadError;
 
 use super::attempts::Origin;
+use super::backlog::SpaceReservation;
 use super::backlog::dispatch::DispatchMode;
 use super::live_routing::{has_been_held, source_of};
 use super::parked::KeyParker;
@@ -79,6 +80,10 @@ impl<D: Deliver, P: Parking, H: WorkLease + Send + 'static> ParkedRetry<'_, D, P
         let owed = still_owed(work, &parked, &lookup.done, rate);
         let is_enabled = work.is_backlog_enabled() && owed.is_empty();
         if let Some(worker) = work.backlog_worker().filter(|_| !is_finished(&lookup.done)) {
+            // The key stays marked for retry, so the next scan finds it again.
+            let Some(_space) = self.reserve_copies(event, &lookup.done, is_enabled) else {
+                return Ok(false);
+            };
             let mode = if is_enabled {
                 DispatchMode::Add(AddReason::Retry(rate, parked.failed.clone()))
             } else {
@@ -112,6 +117,23 @@ impl<D: Deliver, P: Parking, H: WorkLease + Send + 'static> ParkedRetry<'_, D, P
             }
             DeliveryResult::Dead(failed, done) => self.fail_again(parked, failed, done).await,
         }
+    }
+
+    /// Reserves the space for an event's entries, if it `is_copied` to the destinations that are not `done`. Returns `None` if
+    /// the event must wait.
+    fn reserve_copies(
+        &self,
+        event: &Event,
+        done: &[String],
+        is_copied: bool,
+    ) -> Option<SpaceReservation> {
+        let Some(runtime) = self.work.backlog.as_ref().filter(|_| is_copied) else {
+            return Some(Box::new(()));
+        };
+        let (tenant, source) = source_of(event);
+        let routing = self.work.routing.load_full();
+        let names = routing.route_of(tenant, source, event.kind());
+        runtime.reserve_copies(event, &without(&names.unwrap_or_default(), done))
     }
 
     async fn retry_damaged(&self, parked: ParkedEvent) -> Result<bool, WorkError> {

@@ -177,3 +177,39 @@ fn the_shares_end_where_the_payload_store_stops() {
     };
     assert_eq!(disk.usable(0), 44 * MIB);
 }
+
+#[test]
+fn the_copies_of_unrouted_events_stop_at_the_share_however_slowly_they_are_written() {
+    let ledger = StorageLedger::default();
+    ledger.facts.get_or_init(|| Box::new(FanOut(1)));
+    measure(&ledger, 1024 * MIB, 0, LocalUsage::default());
+    let admitted = (0..999).filter(|_| ledger.admit_copies("busy", MIB));
+    let copied = admitted.count() as u64 * MIB;
+    assert!((512 * MIB..=768 * MIB).contains(&(PARKING_GROWTH * copied)));
+    measure(&ledger, 1024 * MIB, 0, LocalUsage::default());
+    assert!(!ledger.admit_copies("busy", MIB));
+    ledger.finish_copies("busy", copied);
+    measure(&ledger, 1024 * MIB, copied, LocalUsage::default());
+    assert!(!ledger.admit_copies("busy", MIB));
+    assert_eq!(
+        ledger.admit("quiet", &TenantLimits::default(), EVENT),
+        Ok(())
+    );
+    measure(&ledger, 1024 * MIB, 0, LocalUsage::default());
+    assert!(ledger.admit_copies("busy", MIB));
+}
+
+#[test]
+fn a_tenant_whose_unrouted_events_exceed_its_share_can_still_route_them() {
+    let ledger = StorageLedger::default();
+    ledger.facts.get_or_init(|| Box::new(FanOut(1)));
+    for _ in 0..2 {
+        measure(&ledger, 100 * MIB, 40 * MIB, LocalUsage::default());
+        ledger.record(&[("busy".to_owned(), 40 * MIB)].into(), |usage, bytes| {
+            usage.unrouted_bytes = bytes;
+        });
+        assert!(ledger.admit_copies("busy", 6 * MIB));
+        assert!(!ledger.admit_copies("busy", 6 * MIB));
+        ledger.finish_copies("busy", 6 * MIB);
+    }
+}

@@ -6,7 +6,7 @@ use std::ops::Bound::{Excluded, Unbounded};
 use async_trait::async_trait;
 use hookgate_delivery::parking::ParkingError;
 use hookgate_delivery::parking::backlog::record::{
-    BacklogId, BacklogState, KeyRecord, PlacedEntry,
+    BacklogId, BacklogState, KeyRecord, PlacedEntry, is_held_backlog,
 };
 use hookgate_delivery::parking::backlog::settings::ENABLED_BY_DEFAULT;
 use hookgate_delivery::parking::backlog::store::{
@@ -78,13 +78,17 @@ struct TenantField {
 fn usage(transaction: &ReadTransaction) -> Result<UsageByTenant, ParkingError> {
     let mut usage = UsageByTenant::default();
     for row in transaction.open_table(BACKLOG_KEYS)?.iter()? {
+        let (id, stored) = row?;
         // A damaged record is reported when its key is used, and must not lift the limits of all tenants.
-        if let Ok(record) = json::<UsageFields>(row?.1.value()) {
+        if let Ok(record) = json::<UsageFields>(stored.value()) {
             usage.add(
                 &record.route.tenant,
                 record.usage,
                 record.state == BacklogState::Waiting,
             );
+            if is_held_backlog(id.value().1, &record.route.tenant) {
+                usage.mark_unrouted(&record.route.tenant, record.usage);
+            }
         }
     }
     Ok(usage)

@@ -84,6 +84,7 @@ impl ParkingReader {
         ledger.record(&usage.0, |measured, parking| {
             measured.parked_events = parking.parked_events;
             measured.parking_bytes = parking.bytes;
+            measured.unrouted_bytes = parking.unrouted_bytes;
         });
     }
 }
@@ -172,6 +173,7 @@ pub(super) async fn local_stores(sources: UsageSources, live: Arc<ArcSwap<Active
             reader.read(&*store, ledger).await;
         }
         ledger.end_measurement(&local, &read_disks().await.unwrap_or_default());
+        sources.allow_copies();
         pause(ledger, LOCAL_PAUSE, started_at.elapsed(), &mut previous).await;
         ledger.begin_measurement();
         sleep(COMMIT_TIME).await;

@@ -31,6 +31,11 @@ pub(crate) fn is_suspension(error: &str) -> bool {
     error.starts_with(WITHOUT_ROUTE) || error.starts_with(BEHIND_PARKED) || error == BEHIND_HANDOVER
 }
 
+/// Returns whether `destination` names the backlog in which a tenant's events wait without being routed.
+pub fn is_held_backlog(destination: &str, tenant: &str) -> bool {
+    destination.ends_with(')') && destination == held_backlog(tenant)
+}
+
 /// Identifies the backlog of one ordering key at one destination.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct BacklogId {
@@ -261,8 +266,7 @@ impl KeyRecord {
 
     /// Returns whether the entries have yet to be routed, because their tenant was paused or unknown.
     pub fn is_held(&self) -> bool {
-        self.id.destination.ends_with(')')
-            && self.id.destination == held_backlog(&self.route.tenant)
+        is_held_backlog(&self.id.destination, &self.route.tenant)
     }
 
     /// Returns false if [`Self::routes`] may lack the route of an entry.

@@ -50,6 +50,8 @@ pub struct ParkingUsage {
     pub parked_events: u64,
     /// The size of the waiting and parked events in bytes.
     pub bytes: u64,
+    /// The part of `bytes` that is parked for all destinations or, in a parking file, held.
+    pub unrouted_bytes: u64,
     /// The number of records that the store has returned for these figures.
     pub records: u64,
 }
@@ -68,6 +70,13 @@ impl UsageByTenant {
             if !is_waiting {
                 total.parked_events += usage.events;
             }
+        }
+    }
+
+    /// Records that the events of a key that has been added have yet to be routed.
+    pub fn mark_unrouted(&mut self, tenant: &str, usage: KeyUsage) {
+        if let Some(total) = self.0.get_mut(tenant) {
+            total.unrouted_bytes += usage.bytes;
         }
     }
 }

@@ -40,7 +40,11 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
             let failed = unattempted_at(&record.id.destination, NO_ROUTE.into());
             return Ok(EntryResult::Kept(Release::Parked(failed)));
         };
-        for name in without(&routed.selected, &done) {
+        let pending = without(&routed.selected, &done);
+        let Some(_space) = self.runtime.reserve_copies(event, &pending) else {
+            return Ok(EntryResult::Kept(Release::Later(RETRY_DELAY, None)));
+        };
+        for name in pending {
             let Ok(kept_event) = self.work.large.keep(event).await else {
                 return Ok(EntryResult::Kept(Release::Later(RETRY_DELAY, None)));
             };

@@ -1,8 +1,10 @@
 //! Tests that bodies are held once, and that one tenant cannot take the worker from another.
 
 use std::collections::BTreeSet;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use super::*;
+use crate::work::backlog::{SpaceCheck, SpaceReservation};
 
 const SILENT: Duration = Duration::from_mins(1);
 
@@ -127,4 +129,54 @@ async fn a_tenant_whose_messages_cannot_move_leaves_the_reserve_to_others() {
             assert_eq!(fleet.rig.queue.state().in_flight.len(), 100);
         })
         .await;
+}
+
+/// Returns a check that grants space while `has_room` is set.
+fn space_while(has_room: Arc<AtomicBool>) -> SpaceCheck {
+    Box::new(move |_: &str, _: u64| {
+        let reservation: SpaceReservation = Box::new(());
+        has_room.load(Ordering::Relaxed).then_some(reservation)
+    })
+}
+
+#[tokio::test(start_paused = true)]
+async fn held_and_parked_events_wait_in_order_for_the_space_of_several_copies() {
+    for (is_held, copies) in [(true, 2), (false, 2), (true, 1), (false, 1)] {
+        let mut fleet = Fleet::new([("a0", ms(1)), ("a1", ms(1))]);
+        fleet.first_routes = Some(Vec::new());
+        let has_room = Arc::new(AtomicBool::new(false));
+        let scenario = async |work: &Processor<Effects, FileParking>| {
+            let space = &work.backlog.as_ref().unwrap().space;
+            space.get_or_init(|| space_while(Arc::clone(&has_room)));
+            if is_held {
+                work.routing
+                    .refresh
+                    .get_or_init(|| Box::new(|_| Box::pin(async { true })));
+                work.replace_tenant("acme", Some(empty_tenant(1, TenantMode::Hold)));
+            }
+            for id in numbered("e", 3) {
+                fleet.send("acme", "e", &id);
+            }
+            sleep(seconds(5)).await;
+            let route = Route {
+                to: numbered("a", copies),
+                ..Route::all_to("")
+            };
+            fleet.reload(work, vec![route]);
+            if is_held {
+                work.replace_tenant("acme", Some(empty_tenant(2, TenantMode::Deliver)));
+            } else {
+                run_command(&*fleet.rig.parking, CommandKind::Retry, None).await;
+            }
+            sleep(seconds(30)).await;
+            assert_eq!(fleet.seen("a0").is_empty(), copies > 1, "{is_held}");
+            has_room.store(true, Ordering::Relaxed);
+            sleep(seconds(15)).await;
+        };
+        fleet.run_scenario(scenario).await;
+        for name in numbered("a", copies) {
+            assert_eq!(fleet.seen(&name), numbered("e", 3), "{is_held}");
+        }
+        assert_eq!(fleet.rig.amount().await.events, 0);
+    }
 }
