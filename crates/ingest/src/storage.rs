@@ -12,9 +12,11 @@
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
+use std::time::Duration;
 
 use hookgate_backend::queue::TenantId;
 use tokio::sync::Notify;
+use tokio::time::Instant;
 
 use crate::outcome::OverloadLimit;
 use crate::tenants::TenantLimits;
@@ -30,6 +32,9 @@ const UNUSABLE_WITH_PAYLOADS: u64 = 256 << 20;
 
 /// The usage up to which a tenant is not the cause of a full disk, in bytes. On a small disk it is 1/128 of the size.
 const MIN_SHARE: u64 = 4 << 20;
+
+/// How long a rejection determines the reported share. Its reservations can end before anything has read the usage.
+const REJECTION_SHOWN_FOR: Duration = Duration::from_secs(30);
 
 /// The facts about the configuration that the shares depend on.
 pub trait TenantFacts: Send + Sync {
@@ -142,6 +147,29 @@ struct AdmittedBytes {
     copies: u64,
 }
 
+/// The figures with which a tenant last exceeded its share of a disk.
+#[derive(Clone, Copy)]
+struct ExceededShare {
+    at: Instant,
+    /// The usage with all reservations, including the rejected one.
+    used: u64,
+    share: u64,
+}
+
+impl ExceededShare {
+    fn now(used: u64, share: u64) -> Self {
+        Self {
+            at: Instant::now(),
+            used,
+            share,
+        }
+    }
+
+    fn is_recent(&self) -> bool {
+        self.at.elapsed() < REJECTION_SHOWN_FOR
+    }
+}
+
 #[derive(Clone, Copy, Default)]
 struct TenantAccount {
     measured: MeasuredUsage,
@@ -154,6 +182,7 @@ struct TenantAccount {
     fan_out: u64,
     /// The fan-out of the current routes. It is computed once per measurement, because that takes long with many routes.
     current_fan_out: Option<u64>,
+    exceeded: Option<ExceededShare>,
 }
 
 impl TenantAccount {
@@ -254,8 +283,9 @@ impl StorageLedger {
                 return Err(OverloadLimit::Stored);
             }
         }
+        let previous = *account;
         let reserved_after = |disk, reserved: u64| {
-            (reserved + after.reserved_on(disk)).saturating_sub(account.reserved_on(disk))
+            (reserved + after.reserved_on(disk)).saturating_sub(previous.reserved_on(disk))
         };
         for &(disk, before) in &*disks {
             let reserved = reserved_after(disk, before);
@@ -264,9 +294,9 @@ impl StorageLedger {
                 continue;
             }
             self.near_limit.notify_waiters();
-            let exceeds_share =
-                disk.unshared(reserved) == 0 && used > disk.usable(reserved).max(disk.min_share());
-            if reserved > before && exceeds_share {
+            let share = disk.usable(reserved).max(disk.min_share());
+            if reserved > before && disk.unshared(reserved) == 0 && used > share {
+                account.exceeded = Some(ExceededShare::now(used, share));
                 return Err(OverloadLimit::Disk);
             }
         }
@@ -307,9 +337,11 @@ impl StorageLedger {
                 + account.unmeasured_copies() * PARKING_GROWTH;
             let added = bytes * PARKING_GROWTH;
             let after = *reserved + added;
-            let exceeds_share = disk.unshared(after) == 0 && routed + added > disk.usable(after);
+            let share = disk.usable(after).max(disk.min_share());
+            let exceeds_share = disk.unshared(after) == 0 && routed + added > share;
             if exceeds_share && routed > disk.min_share() && self.shares_disks() {
                 self.near_limit.notify_waiters();
+                account.exceeded = Some(ExceededShare::now(routed + added, share));
                 return false;
             }
             *reserved = after;
@@ -361,7 +393,8 @@ impl StorageLedger {
             .unwrap_or_default()
     }
 
-    /// Returns the bytes that a tenant uses and could use on the disk where it is nearest to its share.
+    /// Returns the bytes that a tenant uses and could use on the disk where it is nearest to its share. For a while after the
+    /// tenant has exceeded a share, the result includes the reservations of that moment.
     pub fn disk_share(&self, tenant: &str) -> Option<(u64, u64)> {
         let usage = self.usage(tenant);
         let share = |&(disk, _): &(Disk, u64)| {
@@ -371,11 +404,18 @@ impl StorageLedger {
                 .max(disk.usable(0).saturating_sub(used) / 2);
             (used, (used + room).max(disk.min_share()))
         };
-        let nearest = self
-            .state()
+        let state = self.state();
+        let exceeded = state
+            .accounts
+            .get(&TenantId::named(tenant))
+            .and_then(|account| account.exceeded)
+            .filter(ExceededShare::is_recent)
+            .map(|exceeded| (exceeded.used, exceeded.share));
+        let nearest = state
             .disks
             .iter()
             .map(share)
+            .chain(exceeded)
             .max_by_key(|(used, max)| used * 100 / max.max(&1));
         nearest.filter(|_| self.shares_disks())
     }
@@ -424,6 +464,10 @@ impl StorageLedger {
             account.measured != MeasuredUsage::default()
                 || account.recent != AdmittedBytes::default()
                 || account.copying > 0
+                || account
+                    .exceeded
+                    .as_ref()
+                    .is_some_and(ExceededShare::is_recent)
         });
         let reserved = |disk| {
             accounts

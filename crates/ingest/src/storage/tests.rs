@@ -213,3 +213,19 @@ fn a_tenant_whose_unrouted_events_exceed_its_share_can_still_route_them() {
         ledger.finish_copies("busy", 6 * MIB);
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_rejection_that_reservations_cause_shows_in_the_share_for_a_while() {
+    let ledger = StorageLedger::default();
+    ledger.facts.get_or_init(|| Box::new(FanOut(200)));
+    measure(&ledger, 96 * MIB, 0, LocalUsage::default());
+    assert_eq!(
+        ledger.admit("busy", &TenantLimits::default(), EVENT),
+        Err(OverloadLimit::Disk)
+    );
+    measure(&ledger, 96 * MIB, 0, LocalUsage::default());
+    let (used, share) = ledger.disk_share("busy").unwrap();
+    assert!(used > share);
+    tokio::time::advance(REJECTION_SHOWN_FOR).await;
+    assert_eq!(ledger.disk_share("busy").unwrap().0, 0);
+}
