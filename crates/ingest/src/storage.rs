@@ -58,6 +58,8 @@ pub struct Disk {
     pub has_parking: bool,
     /// Whether it has the payload store.
     pub has_payloads: bool,
+    /// The size of the large bodies of all waiting and parked events, if it has the payload store but not the parking file.
+    pub kept_bytes: u64,
 }
 
 impl Disk {
@@ -124,8 +126,14 @@ impl MeasuredUsage {
             queued_bodies,
             fetched_bodies,
         } = self.local;
+        // Neither store tells which part of a tenant's bytes are large bodies, so their total is the best upper bound.
+        let parking = if disk.has_parking {
+            self.parking_bytes
+        } else {
+            self.parking_bytes.min(disk.kept_bytes)
+        };
         u64::from(disk.has_queue) * queued
-            + u64::from(disk.has_parking || disk.has_payloads) * self.parking_bytes
+            + parking
             + u64::from(disk.has_payloads) * (spilled + queued_bodies + fetched_bodies)
     }
 }

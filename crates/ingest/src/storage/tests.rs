@@ -35,6 +35,7 @@ fn measure(ledger: &StorageLedger, total: u64, parked: u64, local: LocalUsage) {
         has_queue: true,
         has_parking: true,
         has_payloads: true,
+        kept_bytes: 0,
     };
     ledger.begin_measurement();
     ledger.record(&[("busy".to_owned(), parked)].into(), |usage, bytes| {
@@ -228,4 +229,20 @@ async fn a_rejection_that_reservations_cause_shows_in_the_share_for_a_while() {
     assert!(used > share);
     tokio::time::advance(REJECTION_SHOWN_FOR).await;
     assert_eq!(ledger.disk_share("busy").unwrap().0, 0);
+}
+
+#[test]
+fn a_remote_parking_store_uses_a_local_disk_only_for_large_bodies() {
+    let usage = MeasuredUsage {
+        parking_bytes: 50 * MIB,
+        ..MeasuredUsage::default()
+    };
+    for (kept_bytes, used) in [(0, 0), (2 * MIB, 2 * MIB), (90 * MIB, 50 * MIB)] {
+        let disk = Disk {
+            has_payloads: true,
+            kept_bytes,
+            ..Disk::default()
+        };
+        assert_eq!(usage.on(disk), used);
+    }
 }

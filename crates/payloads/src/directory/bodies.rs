@@ -5,7 +5,7 @@ use std::io;
 use std::os::unix::fs::MetadataExt as _;
 
 use super::{Directory, if_exists};
-use crate::objects::LARGE;
+use crate::objects::{KEPT_PREFIX, LARGE};
 
 /// The file of a large body.
 pub struct BodyFile {
@@ -39,6 +39,16 @@ impl Directory {
             Ok(())
         })?;
         Ok(bodies)
+    }
+
+    /// Returns the total size of the kept copies in bytes. Copies that share a file each count.
+    pub fn kept_bytes(&self) -> io::Result<u64> {
+        let mut bytes = 0;
+        self.walk(KEPT_PREFIX, &mut |_, found| {
+            bytes += found.len();
+            Ok(())
+        })?;
+        Ok(bytes)
     }
 
     /// Makes a body's file read-only. Other processes see that mark, and the next upload of the body clears it.

@@ -232,6 +232,9 @@ fn disks(settings: &Settings, has_worker: bool) -> Vec<Disk> {
     }
     if let Some(disk) = disk_of(payloads, &mut disks) {
         disk.has_payloads = true;
+        if let Some(directory) = payloads.filter(|_| !disk.has_parking) {
+            disk.kept_bytes = Directory::new(directory).kept_bytes().unwrap_or(u64::MAX);
+        }
     }
     disks.into_values().collect()
 }
