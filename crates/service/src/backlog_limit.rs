@@ -25,7 +25,7 @@ const STALE_AFTER: Duration = Duration::from_secs(30);
 pub(super) struct UnusableStore;
 
 /// Returns the parking store of a gateway whose workers are other processes. Its secrets are read only here, so that a
-/// gateway without access to them works, except for `max_backlog` and the API's operations on that store.
+/// gateway without access to them works, except for `max_backlog`, `max_stored` and the API's operations on that store.
 pub(super) fn remote_store(
     loaded: &LoadedConfig,
     fetched: &mut AwsEnvironment,
@@ -38,7 +38,7 @@ pub(super) fn remote_store(
     fetched.fetch_secrets(settings, &sections.parking_references());
     let log = |problems: Vec<Problem>| {
         for problem in problems {
-            tracing::warn!(target: target::SERVE, "`max_backlog` does not apply until a restart: {problem}");
+            tracing::warn!(target: target::SERVE, "`max_backlog` does not apply until a restart, and `max_stored` omits the parking store: {problem}");
         }
         UnusableStore
     };

@@ -136,6 +136,22 @@ pub(super) fn validate<'a>(
     }
 }
 
+/// Warns of each `max_stored` in the file. Call this if the gateway can read no parking store.
+pub(super) fn warn_of_unread_parking(config: &crate::Config, problems: &mut Problems) {
+    let tenants = config.tenants.iter();
+    let tenants =
+        tenants.map(|(name, tenant)| (KeyPath::new(&["tenants", name, "limits"]), &tenant.limits));
+    for (at, limits) in tenants.chain([(KeyPath::new(&["limits"]), &config.limits)]) {
+        if limits.max_stored.is_some_and(|size| size.0 > 0) {
+            let problem = Problem::warning(
+                at.then("max_stored"),
+                "waiting and parked events do not count, because this gateway has neither a worker nor a shared parking store",
+            );
+            problems.add_new(problem.hint("name the workers' table or database in [parking]"));
+        }
+    }
+}
+
 /// Adds the problems of `history_retention` in `[limits]` and in each tenant's limits. `max_age` is `history.retention`.
 pub(super) fn validate_retention(
     config: &crate::Config,

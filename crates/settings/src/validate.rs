@@ -127,7 +127,11 @@ fn validate_limits(config: &Config, settings: &Settings, problems: &mut Problems
         .iter()
         .map(|(name, tenant)| (name.as_str(), &tenant.limits));
     limits::validate(&config.limits, tenants, max_body, problems);
-    let history = settings.worker.sections.unavailable_history();
+    let sections = &settings.worker.sections;
+    if !sections.delivers() && sections.parking_directory().is_some() {
+        limits::warn_of_unread_parking(config, problems);
+    }
+    let history = sections.unavailable_history();
     limits::validate_retention(
         config,
         history.map(|history| history.retention.max_age),

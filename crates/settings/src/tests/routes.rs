@@ -360,3 +360,14 @@ to = ["basic", "stage", "inbox"]
     files.sort_unstable();
     assert_eq!(files, (1..=11).collect::<Vec<_>>());
 }
+
+#[test]
+fn max_stored_gets_a_warning_if_the_gateway_can_read_no_parking_store() {
+    let source = "[tenants.acme.sources.github]\nplugin = 'github'\n";
+    let shared = format!("{source}[parking]\ntable = 'parked'\n");
+    for (rest, is_warned) in [(source, true), (shared.as_str(), false), (GOOD, false)] {
+        let world = World::with_config(&format!("[limits]\nmax_stored = '2GiB'\n{rest}"));
+        let report = read(Path::new(FILE), &world).unwrap().problems.to_string();
+        assert_eq!(report.contains("max_stored"), is_warned, "{report}");
+    }
+}
