@@ -67,7 +67,8 @@ pub(super) async fn find(state: &Arc<ApiState>, tenant: &str) -> ApiResult<Forme
     let parking = state.control.host.parking_remains(tenant);
     let (history, parking) = tokio::join!(timeout(TIMEOUT, history), timeout(TIMEOUT, parking));
     if !is_recorded {
-        // The tenant may have been removed under an earlier release, or while the API was off.
+        // The tenant may have been removed under an earlier release, or while the API was off. A store that does not respond
+        // proves nothing, because it would prove the same for every new name.
         let is_proven = matches!(history, Ok(Ok(Some(true))))
             || matches!(parking, Ok(Ok(ParkingRemains::OfFileTenant)));
         return Ok(if is_proven {

@@ -79,7 +79,8 @@ pub enum ParkingRemains {
     Nothing,
     /// There are events or pauses, of either kind of tenant.
     OfAnyTenant,
-    /// There is a parked event that arrived while the configuration file defined the tenant.
+    /// There is a waiting or parked event that arrived while the configuration file defined the tenant, or a backlog that
+    /// cannot be read in time.
     OfFileTenant,
 }
 

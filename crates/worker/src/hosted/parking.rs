@@ -1,10 +1,12 @@
 //! The gateway's access to the parking store: the counts for `max_backlog`, and the operations of the management API.
 
+mod file_backlog;
 mod identity;
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
+use file_backlog::DIGEST_PREFIX;
 use hookgate_delivery::clock::wall_ms;
 use hookgate_delivery::history::WorkerHistory;
 use hookgate_delivery::parking::ParkingError;
@@ -21,9 +23,6 @@ use hookgate_net::proxy::Proxy;
 use hookgate_parking::any::{AnyParking, ParkingSettings};
 
 use crate::assembly::instance::WorkerInstance;
-
-/// The start of a key that is a digest. Any other key starts with its tenant's name and a dot.
-const DIGEST_PREFIX: &str = "~";
 
 /// A parking store, whose worker may be in this process.
 #[derive(Clone)]
@@ -165,6 +164,12 @@ impl ParkingHandle {
             totals.any(|((_, owner), events)| owner == tenant && *events > 0)
                 || !BacklogSettings::of(&overview)?.paused_of(tenant).is_empty(),
         )
+    }
+
+    /// Returns whether a tenant's waiting events arrived while the configuration file defined it, or cannot be read in time.
+    pub async fn may_have_file_backlog(&self, tenant: &str) -> bool {
+        let store = self.store();
+        file_backlog::may_exist(&*store, tenant).await
     }
 
     /// Pauses a destination so that its tenant cannot resume it.

@@ -220,6 +220,10 @@ impl DeliveryHost for TenantHost {
 
     async fn parking_remains(&self, tenant: &str) -> Result<ParkingRemains, DeliveryError> {
         let parking = self.parking()?;
+        let is_used = parking.has_backlog_or_pause(tenant).await.map_err(failed)?;
+        if is_used && parking.may_have_file_backlog(tenant).await {
+            return Ok(ParkingRemains::OfFileTenant);
+        }
         let first = Command {
             what: CommandKind::Show,
             limit: Some(1),
@@ -231,7 +235,7 @@ impl DeliveryHost for TenantHost {
         let mut events = keys.iter().flat_map(|key| &key.all);
         if events.any(|parked| tenant_version(&parked.event.whole()).is_none()) {
             Ok(ParkingRemains::OfFileTenant)
-        } else if !keys.is_empty() || parking.has_backlog_or_pause(tenant).await.map_err(failed)? {
+        } else if is_used || !keys.is_empty() {
             Ok(ParkingRemains::OfAnyTenant)
         } else {
             Ok(ParkingRemains::Nothing)
