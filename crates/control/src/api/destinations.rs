@@ -14,7 +14,8 @@ use super::extract::DryRun;
 use super::reply;
 use super::scoped::Scoped;
 use super::state::ApiState;
-use crate::host::delivery::{DestinationStatus, TestResult};
+use crate::access::Role;
+use crate::host::delivery::{DeliveryError, DestinationStatus, TestResult};
 use crate::operations::call::Call;
 use crate::problem::{ApiError, ApiResult};
 
@@ -36,6 +37,31 @@ fn full_name(tenant: &Scoped, name: &str) -> ApiResult<String> {
         None => tenant.scope.is_global(name).then(|| name.to_owned()),
     };
     found.ok_or_else(|| ApiError::not_found("destination"))
+}
+
+/// Fails if a tenant token would end an admin's pause, which is removed together with its destination.
+pub(super) async fn check_deletion(
+    state: &ApiState,
+    call: &Call,
+    tenant: &str,
+    name: &str,
+) -> ApiResult<()> {
+    let host = Arc::clone(&state.control.host);
+    let full_name = format!("{tenant}/{name}");
+    if call.actor.role != Role::Tenant || host.settings().global_destinations.contains(&full_name) {
+        return Ok(());
+    }
+    let check = tokio::spawn(async move {
+        match host.destination_status(&full_name).await {
+            Ok(current) if current.paused_by_admin => Err(ApiError::forbidden(
+                "",
+                "an admin has paused this destination\nhint: ask an admin to resume or delete it",
+            )),
+            Ok(_) | Err(DeliveryError::Unsupported(_)) => Ok(()),
+            Err(error) => Err(ApiError::from(error)),
+        }
+    });
+    state.join(check).await
 }
 
 /// Returns a destination's status, after pausing or resuming it if `is_paused` is set.

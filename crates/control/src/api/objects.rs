@@ -12,6 +12,7 @@ use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
+use super::destinations::check_deletion;
 use super::extract::{DryRun, JsonBody, Preconditions};
 use super::reply;
 use super::route_change::change_route;
@@ -142,6 +143,9 @@ macro_rules! object_routes {
             )),
         )]
         async fn $delete(State(state): State<Arc<ApiState>>, Path((tenant, name)): Path<(String, String)>, call: Call) -> ApiResult<Response> {
+            if $settings::IS_DESTINATION {
+                check_deletion(&state, &call, &tenant, &name).await?;
+            }
             let key = name.clone();
             let operation = move |control: &Control, call: &Call, tenant: &str| control.delete_object::<$settings>(call, tenant, &key);
             let outcome = if $settings::IS_ROUTE {

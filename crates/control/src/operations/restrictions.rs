@@ -25,6 +25,8 @@ pub(crate) trait TenantObject:
     const DELIVERS: bool = true;
     /// Whether the object is a route.
     const IS_ROUTE: bool = false;
+    /// Whether the object is a destination.
+    const IS_DESTINATION: bool = false;
 
     fn all(document: &mut TenantDocument) -> &mut BTreeMap<String, Self>;
 
@@ -136,6 +138,7 @@ impl TenantObject for SourceSettings {
 
 impl TenantObject for DestinationSettings {
     const NOUN: &str = "destination";
+    const IS_DESTINATION: bool = true;
 
     fn all(document: &mut TenantDocument) -> &mut BTreeMap<String, Self> {
         &mut document.destinations

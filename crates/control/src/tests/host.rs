@@ -132,8 +132,11 @@ impl PluginHost for TestHost {
 
 #[async_trait::async_trait]
 impl DeliveryHost for TestHost {
-    async fn destination_status(&self, _: &str) -> Result<DestinationStatus, DeliveryError> {
-        Ok(DestinationStatus::default())
+    async fn destination_status(&self, name: &str) -> Result<DestinationStatus, DeliveryError> {
+        Ok(DestinationStatus {
+            paused_by_admin: name == "acme/paused-by-admin",
+            ..DestinationStatus::default()
+        })
     }
 
     async fn backlogs(&self) -> Result<BTreeMap<String, DestinationStatus>, DeliveryError> {

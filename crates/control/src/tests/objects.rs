@@ -203,3 +203,17 @@ fn a_route_change_warns_of_waiting_events_even_if_they_cannot_be_counted() {
         assert_eq!(parsed, expected.and(Some(warnings)));
     }
 }
+
+#[test]
+fn a_tenant_token_cannot_delete_a_destination_that_an_admin_has_paused() {
+    let site = Site::sqlite();
+    let process = site.start();
+    let token = process.tenant("acme");
+    let settings = json!({ "url": "https://example.com/" });
+    for (name, by_tenant, by_admin) in [("app", 204, 404), ("paused-by-admin", 403, 204)] {
+        let path = format!("tenants/acme/destinations/{name}");
+        process.expect(&token, &format!("PUT {path}"), &settings, 201);
+        process.expect(&token, &format!("DELETE {path}"), &json!({}), by_tenant);
+        process.admin(&format!("DELETE {path}"), &json!({}), by_admin);
+    }
+}
