@@ -121,6 +121,13 @@ pub(crate) fn decode(stored: &[u8]) -> Result<(Payload, Masker)> {
     let context = &event.context;
     let kept = KeptNames::of(&message);
     let mut signatures = Masker::default();
+    // A token can be shorter than a signature.
+    let pairs = context.query.as_deref().unwrap_or_default().split('&');
+    for (name, value) in pairs.filter_map(|pair| pair.split_once('=')) {
+        if is_credential_name(&percent_decode_str(name).decode_utf8_lossy()) {
+            signatures.add_possible_secret(value.as_bytes());
+        }
+    }
     let mut shown = |name: &str, value: &str| {
         if kept.is_signature(name) || is_credential_name(name) {
             signatures.add_signature(value);

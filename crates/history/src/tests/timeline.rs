@@ -111,6 +111,18 @@ contract! {
         assert_eq!(timeline.entries[2].detail, "got *** and ***");
     }
 
+    fn a_token_in_the_query_is_kept_for_replays_but_never_shown(site) {
+        let context = json!({ "query": "token=of-a-proxy&page=2" });
+        let (event, mut store) = (Sample { context, ..Sample::new("a", 0) }, site.store());
+        store.write(&[event.record(), event.step(1, Failed, "app", "got of-a-proxy")]).unwrap();
+        let timeline = timelines(&mut store, "a").remove(0);
+        assert_eq!(timeline.entries[2].detail, "got ***");
+        let exported = store.payloads(&[event.delivery]).unwrap().remove(&event.delivery);
+        assert_eq!(exported, timeline.payload);
+        assert_eq!(exported.unwrap().request, "POST /in/acme/orders?token=***&page=2");
+        assert_eq!(store.messages(&[event.delivery]).unwrap()[&event.delivery], event.message());
+    }
+
     fn a_record_that_no_gateway_would_write_does_not_fail_its_batch(site) {
         let (mut foreign, long): (_, String) = (Sample::new("foreign", 0).event(), std::iter::repeat_with(fastrand::alphanumeric).take(50_000).collect());
         foreign.message.attributes.pop();
