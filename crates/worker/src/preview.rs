@@ -110,7 +110,7 @@ pub struct Previewer {
     pub(crate) destinations: HashMap<String, PreviewedDestination>,
 }
 
-/// Masks signatures and tokens before a template can copy them.
+/// Masks the signatures in headers before a template can copy them.
 fn mask_signatures(event: &mut Received<'_>, kept_names: &KeptNames) {
     for (_, value) in event
         .context
@@ -120,14 +120,17 @@ fn mask_signatures(event: &mut Received<'_>, kept_names: &KeptNames) {
     {
         *value = MASK.into();
     }
+}
+
+/// Masks the signatures and tokens in the query of a request that is about to be shown.
+fn mask_query(event: &mut Received<'_>, kept_names: &KeptNames) {
+    let is_hidden = |name: &str| {
+        let name = percent_decode_str(name).decode_utf8_lossy();
+        is_credential_name(&name) || kept_names.is_signature(&name)
+    };
     if let Some(query) = &mut event.context.query {
         let pairs = query.split('&').map(|pair| match pair.split_once('=') {
-            Some((name, _))
-                if is_credential_name(name)
-                    || kept_names.is_signature(&percent_decode_str(name).decode_utf8_lossy()) =>
-            {
-                format!("{name}={MASK}")
-            }
+            Some((name, _)) if is_hidden(name) => format!("{name}={MASK}"),
             _ => pair.to_owned(),
         });
         *query = pairs.collect::<Vec<_>>().join("&").into();
@@ -138,7 +141,8 @@ impl Previewer {
     /// Previews a message that has its real body. `fetched` stands for the response to each `refetch`.
     pub async fn run(&self, message: &Message, fetched: Option<&[u8]>) -> Result<Preview, String> {
         let mut event = Received::read(message).map_err(|error| error.to_string())?;
-        mask_signatures(&mut event, &KeptNames::of(message));
+        let kept_names = KeptNames::of(message);
+        mask_signatures(&mut event, &kept_names);
         let mut preview = Preview::default();
         let cache = InputCache::default();
         for previewed in &self.routes {
@@ -155,9 +159,13 @@ impl Previewer {
                         name: name.clone(),
                         ..DestinationPreview::default()
                     };
-                    let rendering = Box::pin(
-                        self.destinations[name].requests(&event, &cache, fetched, &mut shown),
-                    )
+                    let rendering = Box::pin(self.destinations[name].requests(
+                        &event,
+                        &kept_names,
+                        &cache,
+                        fetched,
+                        &mut shown,
+                    ))
                     .await;
                     shown.error = rendering.err().map(|failed| failed.failure.to_string());
                     preview.destinations.push(shown);
@@ -223,6 +231,7 @@ impl PreviewedDestination {
     async fn requests(
         &self,
         event: &Received<'_>,
+        kept_names: &KeptNames,
         cache: &InputCache,
         fetched: Option<&[u8]>,
         shown: &mut DestinationPreview,
@@ -257,8 +266,10 @@ impl PreviewedDestination {
                 .render(&items, &item, cache)
                 .await
                 .map_err(locate)?;
+            let mut masked = rendered.event(&item);
+            mask_query(&mut masked, kept_names);
             let request = self
-                .request(&rendered.event(&item), &rendered.head)
+                .request(&masked, &rendered.head)
                 .await
                 .map_err(locate)?;
             bytes += request.body.len();
@@ -318,5 +329,39 @@ impl PreviewedDestination {
             headers,
             body: body.to_bytes().into(),
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use hookgate_delivery::testing::sample;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn the_query_is_masked_only_in_the_request_that_is_shown() {
+        const QUERY: &str = "key=a&api%5Fkey=b&page=2";
+        let context = format!(r#""query":"{QUERY}","v":1"#);
+        let message = sample("a", "e1", 1).with(r#""v":1"#, &context).whole();
+        let kept_names = KeptNames::of(&message);
+        let mut event = Received::read(&message).unwrap();
+        mask_signatures(&mut event, &kept_names);
+        assert_eq!(event.context.query.as_deref(), Some(QUERY));
+
+        let destination = PreviewedDestination {
+            http: None,
+            reshaper: Box::default(),
+            hidden_headers: Vec::new(),
+            hides_path: false,
+            hides_refetch: false,
+            error: None,
+        };
+        let cache = InputCache::default();
+        let mut shown = DestinationPreview::default();
+        let rendering = destination.requests(&event, &kept_names, &cache, None, &mut shown);
+        assert!(Box::pin(rendering).await.is_ok());
+        let headers = &shown.requests[0].headers;
+        let query = headers.iter().find(|(name, _)| name == "ce-hookgatequery");
+        assert_eq!(query.unwrap().1, "key=***&api%255Fkey=***&page=2");
     }
 }
