@@ -16,6 +16,7 @@ use super::state::ApiState;
 use super::throttle::LoginQueue;
 use crate::access::{self, Actor};
 use crate::keys::TokenDigest;
+use crate::operations::tokens::has_token_format;
 use crate::problem::{ApiError, ApiResult};
 
 const BAD_NAME: &str =
@@ -23,6 +24,9 @@ const BAD_NAME: &str =
 
 const NO_TOKEN: &str =
     "the request has no token\nhint: send the header `Authorization: Bearer TOKEN`";
+
+const TOO_MANY_FAILURES: &str =
+    "the token is not valid, and too many such requests have come from this address";
 
 /// The sender of a request.
 #[derive(Clone)]
@@ -33,28 +37,33 @@ pub(super) enum Caller {
     Console(Actor),
 }
 
-fn bearer_token(headers: &HeaderMap) -> Option<TokenDigest> {
+fn bearer_token(headers: &HeaderMap) -> Option<&str> {
     let (scheme, token) = headers
         .get(header::AUTHORIZATION)?
         .to_str()
         .ok()?
         .split_once(' ')?;
-    scheme
-        .eq_ignore_ascii_case("bearer")
-        .then(|| TokenDigest::new(token.trim().as_bytes()))
+    scheme.eq_ignore_ascii_case("bearer").then(|| token.trim())
 }
 
 pub(super) async fn authenticate(
     state: &Arc<ApiState>,
-    token: TokenDigest,
+    secret: &str,
     peer: IpAddr,
 ) -> ApiResult<Actor> {
+    let token = TokenDigest::new(secret.as_bytes());
     if let Some(actor) = state.control.configured_actor(token) {
         return Ok(actor);
     }
     let queue = state.throttles.login_queue(peer, token);
     let owner = match &queue {
         LoginQueue::Normal(tenant) => tenant.as_deref(),
+        // These lookups would delay the first use of a valid token.
+        LoginQueue::Throttled { seconds }
+            if !has_token_format(secret) || state.throttles.is_invalid(token) =>
+        {
+            return Err(ApiError::Throttled(TOO_MANY_FAILURES, *seconds));
+        }
         // No tenant has this name.
         LoginQueue::Throttled { .. } => Some(""),
     };
@@ -70,15 +79,16 @@ pub(super) async fn authenticate(
             .throttles
             .record_login(peer, token, result.as_ref().ok());
     }
-    result.map_err(|error| match queue {
-        LoginQueue::Throttled { seconds } if error.status() == StatusCode::UNAUTHORIZED => {
-            ApiError::Throttled(
-                "the token is not valid, and too many such requests have come from this address",
-                seconds,
-            )
+    if result
+        .as_ref()
+        .is_err_and(|error| error.status() == StatusCode::UNAUTHORIZED)
+    {
+        state.throttles.record_invalid(token);
+        if let LoginQueue::Throttled { seconds } = queue {
+            return Err(ApiError::Throttled(TOO_MANY_FAILURES, seconds));
         }
-        _ => error,
-    })
+    }
+    result
 }
 
 /// Each kind of object may restrict its names further.
@@ -103,8 +113,10 @@ pub(super) async fn guard(
         Caller::Client(peer) => {
             let token = bearer_token(request.headers());
             let token = token.ok_or_else(|| ApiError::new(StatusCode::UNAUTHORIZED, NO_TOKEN))?;
-            request.extensions_mut().insert(token);
-            authenticate(&state, token, peer).await?
+            let digest = TokenDigest::new(token.as_bytes());
+            let actor = authenticate(&state, token, peer).await?;
+            request.extensions_mut().insert(digest);
+            actor
         }
     };
     if let Some(tenant) = &actor.tenant {

@@ -46,8 +46,8 @@ impl SignIn<'_> {
 
     /// Starts a session with a token.
     pub async fn with_token(&self, token: &str, peer: IpAddr) -> Result<Session, ProblemDetails> {
-        let token = TokenDigest::new(token.as_bytes());
         let actor = authenticate(self.0, token, peer).await?;
+        let token = TokenDigest::new(token.as_bytes());
         self.0.throttles.admit_sign_in(token)?;
         Ok(self
             .0

@@ -42,11 +42,14 @@ struct ThrottleCounts {
     requests: HashMap<RequestClass, u32>,
     /// The ids of the sessions and links that have been found to have ended. The store is not asked about them again.
     ended_sessions: HashSet<String>,
+    /// The tokens that have been found to be unknown or expired. They are forgotten, because a restore can bring one back.
+    invalid: HashSet<TokenDigest>,
     /// The tokens that have been valid, with their tenants.
     known: HashMap<TokenDigest, Option<String>>,
 }
 
-/// Where the lookup of a token waits. Every token is looked up, because all clients of a load balancer have one address.
+/// Where the lookup of a token waits. Every token that may be valid is looked up, because all clients of a load balancer have
+/// one address.
 pub(super) enum LoginQueue {
     /// Behind the other lookups of its tenant, if that is known.
     Normal(Option<String>),
@@ -83,6 +86,7 @@ impl Throttles {
             (counts.window, counts.failed_logins, counts.requests) =
                 (now / WINDOW_SECONDS, HashMap::new(), HashMap::new());
             counts.ended_sessions = HashSet::new();
+            counts.invalid = HashSet::new();
         }
         (counts, WINDOW_SECONDS - now % WINDOW_SECONDS)
     }
@@ -115,6 +119,17 @@ impl Throttles {
                 .known
                 .entry(token)
                 .or_insert_with(|| actor.tenant.clone());
+        }
+    }
+
+    pub fn is_invalid(&self, token: TokenDigest) -> bool {
+        self.current().0.invalid.contains(&token)
+    }
+
+    pub fn record_invalid(&self, token: TokenDigest) {
+        let (mut counts, _) = self.current();
+        if counts.invalid.len() < MAX_REMEMBERED {
+            counts.invalid.insert(token);
         }
     }
 

@@ -18,6 +18,9 @@ use crate::time;
 /// The start of every token, by which secret scanners can recognize it.
 const PREFIX: &str = "hgt_";
 
+/// The number of random bytes in a token.
+const RANDOM_BYTES: usize = 32;
+
 const MAX_NAME: usize = 100;
 
 const MAX_DAYS: u64 = 3650;
@@ -44,6 +47,13 @@ pub(crate) struct NewToken {
     /// Values in the request that may not mean what was intended. Missing if there are none.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<Finding>,
+}
+
+/// Returns whether a text has the format of the tokens in the store.
+pub(crate) fn has_token_format(text: &str) -> bool {
+    text.strip_prefix(PREFIX).is_some_and(|digits| {
+        digits.len() == 2 * RANDOM_BYTES && digits.bytes().all(|byte| byte.is_ascii_hexdigit())
+    })
 }
 
 /// Checks the name under which the audit log shows a token or a person.
@@ -155,7 +165,7 @@ impl Control {
                 warnings,
             });
         }
-        let secret = format!("{PREFIX}{}", random_hex::<32>()?);
+        let secret = format!("{PREFIX}{}", random_hex::<RANDOM_BYTES>()?);
         self.with_store(|store| {
             store.add_token(&token, TokenDigest::new(secret.as_bytes()), &audit)
         })?;

@@ -130,6 +130,21 @@ fn failed_logins_are_limited_without_locking_out_a_valid_token() {
 }
 
 #[test]
+fn a_throttled_address_causes_no_lookup_of_a_malformed_or_known_invalid_token() {
+    let site = Site::sqlite();
+    let process = site.start();
+    process.tenant("acme");
+    let [stale, unseen] = ["0", "1"].map(|digit| format!("hgt_{}", digit.repeat(64)));
+    let status = |token: &str| process.send(token, "GET whoami", &[], "").status;
+    for _ in 0..20 {
+        assert_eq!(status(&stale), 401);
+    }
+    // Every lookup fails from now on.
+    site.store().execute("DROP TABLE {tokens}");
+    assert_eq!(["guess", &stale, &unseen].map(status), [429, 429, 503]);
+}
+
+#[test]
 fn a_viewer_gets_no_credential_of_a_public_url() {
     let site = Site::sqlite();
     let process = site.start();
