@@ -12,6 +12,7 @@ use super::search::{EventSummary, Filter, Order};
 use crate::database::{Access, Database, Scope, Value, parameter_list, row};
 use crate::error::Result;
 use crate::key;
+use crate::record::{Record, StepKind};
 
 /// The source of all notifications, and the tenant of those about global destinations.
 const SYSTEM: &str = "_hookgate";
@@ -21,6 +22,9 @@ const PAGE: usize = 500;
 
 /// How far the time of a notification may be from that of the attempt that it reports, in milliseconds.
 const TOLERANCE: u64 = 1000;
+
+/// The periods in which erased events have failed are rounded to this many milliseconds, which limits their number.
+const MINUTE: u64 = 60_000;
 
 /// The times of the first and the last failed attempt, by destination.
 type FailurePeriods = HashMap<String, (u64, u64)>;
@@ -40,11 +44,57 @@ impl Topic {
     fn event_marker(&self) -> String {
         event_marker(&format!("{}/{}", self.tenant, self.source), &self.event_id)
     }
+
+    /// The report of a failing destination quotes a response without naming its event.
+    fn quotes_unnamed_event(&self) -> bool {
+        self.event_id.is_empty() && !self.error.is_empty()
+    }
 }
 
 /// Returns a digest of an event's source and id. An erased range has it as its tenant, to identify later notifications.
 pub(super) fn event_marker(source: &str, id: &str) -> String {
     format!(":{:x}", key::field_term(source, id))
+}
+
+/// Returns the tenant of the erased ranges in which erased events have failed at a destination.
+fn failure_marker(destination: &str) -> String {
+    event_marker(SYSTEM, destination)
+}
+
+/// Adds an erased range around each failed attempt of an erased event, because a later notification may quote its response.
+pub(super) fn mark_erased_failures<'a>(
+    database: &mut dyn Database,
+    records: impl Iterator<Item = &'a Record>,
+    erasures: &mut Erasures,
+) -> Result<()> {
+    let mut periods = BTreeSet::new();
+    for record in records {
+        if let Record::Step {
+            event,
+            tenant,
+            at,
+            step,
+            ..
+        } = record
+            && step.kind == StepKind::Failed
+            && erasures.covers_on_request(tenant, *event)
+        {
+            let start = at.saturating_sub(TOLERANCE) / MINUTE * MINUTE;
+            let end = (*at + TOLERANCE + 1).next_multiple_of(MINUTE);
+            periods.insert((failure_marker(&step.destination), start, end));
+        }
+    }
+    if periods.is_empty() {
+        return Ok(());
+    }
+    let mut ranges = Vec::new();
+    for (marker, start, end) in periods {
+        let first = key::first_at(start);
+        let last = key::last_before(end);
+        erasures.add(&marker, first..=last);
+        ranges.push(row![last, first, &*marker, end]);
+    }
+    database.write(Scope::Catalog, &[(ADD_ERASURE, ranges)])
 }
 
 /// Adds an erased range for each of these new events that is a notification about an erased event or tenant.
@@ -73,8 +123,10 @@ pub(super) fn exclude_erased<'a>(
         for ((key, owner, topic), marker) in page.iter().zip(&markers) {
             if erased.iter().any(|row| row.0.contains(marker))
                 || erasures.covers_on_request(&topic.tenant, *key)
+                || (topic.quotes_unnamed_event()
+                    && erasures.covers(&failure_marker(&topic.destination), *key))
             {
-                erasures.add(owner, *key);
+                erasures.add(owner, *key..=*key);
                 ranges.push(row![*key, *key, *owner, key::time(*key)]);
             }
         }
@@ -117,8 +169,7 @@ impl HistoryStore {
                             .is_none_or(|marker| *marker == topic.event_marker())
                     {
                         erased.push(key);
-                    } else if topic.event_id.is_empty() && !topic.error.is_empty() {
-                        // The report of a failing destination quotes a response without naming its event.
+                    } else if topic.quotes_unnamed_event() {
                         let periods = match &mut failures {
                             Some(periods) => periods,
                             unread => unread.insert(self.failure_periods(tenant, event)?),

@@ -36,9 +36,9 @@ impl Erasures {
         Ok(Self(ranges))
     }
 
-    pub fn add(&mut self, tenant: &str, key: Uuid) {
+    pub fn add(&mut self, tenant: &str, keys: RangeInclusive<Uuid>) {
         let range = ErasedRange {
-            keys: key..=key,
+            keys,
             is_requested: true,
         };
         self.0.entry(tenant.to_owned()).or_default().push(range);

@@ -268,6 +268,8 @@ impl HistoryStore {
         let mut encoder = Encoder::new(self.version)?;
         self.transact(Access::Write, |database, partitions| {
             let mut erasures = Erasures::read(database, lowest, highest)?;
+            let all = records.iter().map(|keyed| keyed.record);
+            notifications::mark_erased_failures(database, all, &mut erasures)?;
             let events = records
                 .iter()
                 .filter_map(|record| Some((record.key, record.event.as_ref()?)));

@@ -196,6 +196,19 @@ contract! {
         assert_eq!((jobs.len(), jobs[0].id, jobs[999].id), (1000, START + DAY, START + 1));
     }
 
+    fn a_report_that_may_quote_a_later_failure_of_an_erased_event_is_not_recorded(site) {
+        let mut store = site.store();
+        let event = Sample::new("a", 0);
+        let failing = |id, after, destination: &str| {
+            notification(id, "_hookgate/_hookgate", after, &json!({ "destination": destination, "error": "quoted" }))
+        };
+        store.write(&[event.record()]).unwrap();
+        assert_eq!(store.erase_event("a", &Filter::default(), START + 1).unwrap(), 1);
+        store.write(&[event.step(5000, StepKind::Failed, "shared", "quoted"), failing("same batch", 5000, "shared")]).unwrap();
+        store.write(&[failing("next batch", 5001, "shared"), failing("elsewhere", 5002, "other"), failing("later", 90_000, "shared")]).unwrap();
+        assert_eq!(ids(&mut store, &Filter::default()), ["elsewhere", "later"]);
+    }
+
     fn erasing_reaches_earlier_and_later_notifications(site) {
         const GLOBAL: &str = "_hookgate/_hookgate";
         let mut store = site.store();
