@@ -7,7 +7,7 @@ use hookgate_delivery::parking::backlog::record::{
     BacklogState, EntryRoute, KeyRecord, MAX_CLOCK_SKEW, PlacedEntry,
 };
 use hookgate_delivery::parking::backlog::route_check::SourceRoutes;
-use hookgate_message::Received;
+use hookgate_message::{Message, Received};
 
 use crate::reshape::input::InputCache;
 use crate::routing::Routing;
@@ -190,6 +190,16 @@ impl<'a, D: Deliver> RouteRules<'a, D> {
 
     /// Returns `None` if an entry just stays.
     pub fn handover(&self, record: &KeyRecord, entry: &PlacedEntry) -> Option<Handover<'a>> {
+        self.handover_with(record, entry, || entry.entry.event.whole())
+    }
+
+    /// Like [`Self::handover`], for an entry without its body. `message` returns the whole message, which filters may read.
+    pub fn handover_with(
+        &self,
+        record: &KeyRecord,
+        entry: &PlacedEntry,
+        message: impl FnOnce() -> Message,
+    ) -> Option<Handover<'a>> {
         let own_destination = &*record.id.destination;
         let route = &entry.entry.route;
         let is_matched = self.is_matched(route, own_destination);
@@ -204,7 +214,7 @@ impl<'a, D: Deliver> RouteRules<'a, D> {
         if successors.is_empty() && !is_retry {
             return None;
         }
-        let message = entry.entry.event.whole();
+        let message = message();
         let cache = InputCache::default();
         let received = Received::read_unresolved(&message).ok()?;
         let routed = self

@@ -185,7 +185,9 @@ impl<D: Deliver, P: Parking> EntryTurn<'_, D, P> {
         let Self { record, entry, .. } = *self;
         let name = &*record.id.destination;
         if !record.is_waiting()
-            && (rules.handover(record, entry)).is_some_and(|handover| handover.removal.is_some())
+            && rules
+                .handover_with(record, entry, || self.shared.message.clone())
+                .is_some_and(|handover| handover.removal.is_some())
         {
             return Some(EntryResult::Blocked);
         }
