@@ -6,7 +6,8 @@
 
 mod error;
 pub(crate) mod lazy_client;
-mod loops;
+#[doc(hidden)]
+pub mod loops;
 pub mod oauth2;
 mod response;
 mod signing;

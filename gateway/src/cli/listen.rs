@@ -6,12 +6,14 @@ use std::collections::BTreeMap;
 use std::io::Write;
 use std::time::Duration;
 
+use hookgate_destinations::http::loops::LoopGuard;
 use hookgate_listeners::admin::OBJECTS_PATH;
 use hookgate_listeners::client::{self, ClientError};
-use hookgate_message::{Message, Received, escape};
+use hookgate_message::{Message, Received, escape, header};
 use hookgate_net::client::endpoint::{Endpoint, UrlError};
 use hookgate_net::forward::{Forwarding, RequestMode};
 use hookgate_process::clock::{Clock as _, SystemClock};
+use http::HeaderValue;
 use http::uri::PathAndQuery;
 use serde::Deserialize;
 use tokio::time::sleep;
@@ -249,10 +251,13 @@ impl EventForwarder<'_> {
             is_signed: false,
             wrap_cloudevents: self.command.wrap_cloudevents,
         };
-        let head = match forwarding.request(event, &target) {
+        let mut head = match forwarding.request(event, &target) {
             Ok(head) => head,
             Err(error) => return self.print_line(&format!("  not sent: {error}")),
         };
+        let via = LoopGuard::at(to.authority.as_str(), target.path()).via(event);
+        let via = HeaderValue::try_from(via).expect("marks are hexadecimal");
+        head.headers.insert(header::VIA, via);
         let body = bytes::Bytes::copy_from_slice(&event.body);
         let mut is_reported = false;
         let failure = loop {

@@ -178,6 +178,9 @@ async fn listen_posts_a_sources_new_events_as_the_worker_does_and_leaves_them_in
         by_worker.remove(header_name);
         by_listen.remove(header_name);
     }
+    // The two applications have different URLs.
+    let marks = [&mut by_worker, &mut by_listen].map(|all| all.remove("ce-hookgatevia").unwrap());
+    assert_ne!(marks[0], marks[1]);
     assert!(by_listen.contains_key("idempotency-key"));
     assert_eq!(by_listen, by_worker);
 }

@@ -31,7 +31,7 @@ const LOOP_MEMORY: Duration = Duration::from_mins(1);
 const MARK_LENGTH: usize = 8;
 
 /// The loop detection of one destination.
-pub(super) struct LoopGuard {
+pub struct LoopGuard {
     mark: String,
     /// When a loop was last found, by tenant. A sender can forge a loop, which must not affect the other tenants of a global
     /// destination.
@@ -50,9 +50,15 @@ fn marks<'a>(event: &'a Received<'_>) -> Vec<&'a str> {
 }
 
 impl LoopGuard {
+    /// Creates the guard of the destination at this URL.
     pub fn new(url: &Uri) -> Self {
         let authority = url.authority().map_or("", |authority| authority.as_str());
-        let hash = digest(&SHA256, [authority, url.path()].concat().as_bytes());
+        Self::at(authority, url.path())
+    }
+
+    /// Like [`Self::new`], for the parts of a URL.
+    pub fn at(authority: &str, path: &str) -> Self {
+        let hash = digest(&SHA256, [authority, path].concat().as_bytes());
         Self {
             mark: HEXLOWER.encode(&hash.as_ref()[..MARK_LENGTH / 2]),
             last_loops: Mutex::default(),
