@@ -125,7 +125,15 @@ async fn a_deleted_tenant_is_erased_from_the_file_after_a_backup_and_a_restart()
         let bytes = std::fs::read(directory.path().join("parking.redb")).unwrap();
         String::from_utf8_lossy(&bytes).contains("private")
     };
-    fill(&parking, "acme.private", 20).await;
+    // The idempotency keys of unacknowledged events remain. Like real ones, these do not contain the ids.
+    let event = |n: u64| Event {
+        effect: format!("digest{n}"),
+        ..sample("acme.private", &format!("private{n}"), n)
+    };
+    parking.park(&failed(event(0)), NOON).await.unwrap();
+    for n in 1..20 {
+        assert!(parking.follow(&event(n), NOON).await.unwrap());
+    }
     add(&worker(&parking), "app", entry("b", 1, NOW)).await;
     let backup = parking.snapshot().unwrap();
     drop_command("acme").run(&parking, NOON).await.unwrap();
