@@ -19,6 +19,7 @@ mod backlog_items;
 mod backlog_writes;
 mod calls;
 mod identity;
+mod pacing;
 mod probe;
 mod record;
 mod tenants;
@@ -73,6 +74,7 @@ pub struct DynamoParking {
     worker: String,
     /// Whether the backlog was on when the settings were last read. Every parked key then has a marker.
     has_markers: Arc<AtomicBool>,
+    pacers: Arc<[pacing::ShardPacer; backlog_items::SHARDS as usize]>,
 }
 
 impl DynamoParking {
@@ -103,6 +105,7 @@ impl DynamoParking {
             table,
             worker: format!("{:032x}", fastrand::u128(..)),
             has_markers: Arc::default(),
+            pacers: Arc::default(),
         }
     }
 

@@ -12,7 +12,7 @@ use crate::objects::Objects as _;
 use crate::s3::S3Objects;
 use crate::store::timeout_for;
 
-/// What a process does in an area of the store. Each level includes those before it.
+/// The access that a process needs to an area of the store. Each level includes those before it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum AreaAccess {
     /// Reads objects.

@@ -91,7 +91,7 @@ impl Usage {
     }
 }
 
-/// What the other processes have reported about one limit.
+/// The other processes' reports for one limit.
 #[derive(Clone, Copy)]
 pub(crate) struct Peers {
     /// The number of all processes, including this one.

@@ -149,7 +149,7 @@ impl ReportExchange {
         let mut others = Vec::new();
         let mut ended = None;
         for (process, text) in store.rate_reports(group).await? {
-            // A record that cannot be parsed may be that of a later release, so it is left alone.
+            // A record that cannot be parsed may be that of a later release, so it is not deleted.
             let Ok(StoredReport { at, limits }) = serde_json::from_str(&text) else {
                 continue;
             };

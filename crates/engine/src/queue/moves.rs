@@ -89,7 +89,7 @@ impl ReceiveLog {
     }
 }
 
-/// What one check has found out about a move.
+/// The result of one check of a move.
 enum Evidence {
     /// The queue still has events from before the switch.
     EarlierEvents,

@@ -14,7 +14,7 @@ use hookgate_delivery::parking::store::ParkedStore as _;
 
 use super::DynamoParking;
 use super::backlog_items::{SHARDS, WriteItems, shard};
-use super::calls::CancellationReason;
+use super::calls::{Attempts, CancellationReason};
 
 const _: () = assert!(SHARDS <= MAX_PARTITIONS);
 
@@ -136,15 +136,25 @@ impl DynamoParking {
         contention: Contention,
         results: &mut Vec<(usize, WriteResult)>,
     ) -> Result<(), ParkingError> {
-        let mut round = 0;
+        let mut attempts = Attempts::new();
         while !writes.is_empty() {
             let mut items = Vec::new();
             for write in &*writes {
                 items.extend_from_slice(&write.items.items);
             }
             let changes = writes.iter().flat_map(|pending| &pending.write.change);
-            items.extend(self.total_items(shard, changes)?);
+            let totals = self.total_items(shard, changes)?;
+            let pacer = &self.pacers[usize::from(shard)];
+            let start = if totals.is_empty() {
+                None
+            } else {
+                Some(pacer.wait().await)
+            };
+            items.extend(totals);
             let Some(reasons) = self.try_transaction(items).await? else {
+                if let Some(start) = start {
+                    pacer.record_commit(start);
+                }
                 break;
             };
             let count = writes.len();
@@ -162,7 +172,7 @@ impl DynamoParking {
                 false
             });
             if writes.len() == count {
-                self.wait_to_repeat(&mut round, &reasons).await?;
+                self.wait_to_repeat(&mut attempts, &reasons).await?;
             }
         }
         Ok(())

@@ -14,7 +14,9 @@ use aws_sdk_dynamodb::types::{
 use hookgate_delivery::outcome::chain;
 use hookgate_delivery::parking::error::THROTTLED;
 use hookgate_delivery::parking::{Key, ParkedEvent, ParkingError};
+use tokio::time::Instant;
 
+use super::pacing::MIN_PAUSE;
 use super::record::{self, Item, key_at, key_partition, names, parked_key, text};
 use super::{DynamoParking, ROUNDS};
 
@@ -53,9 +55,24 @@ impl CancellationReason {
     }
 }
 
-/// The maximum number of attempts for a transaction that conflicts, which take about 9 seconds. A conflict shows that another
-/// worker is making progress, and a busy one can occupy a total for seconds.
-const CONFLICT_ROUNDS: u32 = 32;
+/// The time for which a conflicting transaction is repeated. A conflict shows that another worker is making progress.
+const CONFLICT_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The attempts of one transaction.
+pub(super) struct Attempts {
+    start: Instant,
+    /// The number of attempts that were cancelled.
+    cancelled: u32,
+}
+
+impl Attempts {
+    pub(super) fn new() -> Self {
+        Self {
+            start: Instant::now(),
+            cancelled: 0,
+        }
+    }
+}
 
 async fn back_off(round: u32) {
     let max_delay_ms = 10 << round.min(6);
@@ -194,7 +211,7 @@ impl DynamoParking {
         &self,
         items: Vec<TransactWriteItem>,
     ) -> Result<Option<Vec<bool>>, ParkingError> {
-        let mut round = 0;
+        let mut attempts = Attempts::new();
         while let Some(reasons) = self.try_transaction(items.clone()).await? {
             let failed_conditions: Vec<bool> = reasons
                 .iter()
@@ -203,7 +220,7 @@ impl DynamoParking {
             if failed_conditions.contains(&true) {
                 return Ok(Some(failed_conditions));
             }
-            self.wait_to_repeat(&mut round, &reasons).await?;
+            self.wait_to_repeat(&mut attempts, &reasons).await?;
         }
         Ok(None)
     }
@@ -234,31 +251,29 @@ impl DynamoParking {
         Ok(Some(reasons))
     }
 
-    /// Waits before a cancelled transaction is sent again, and counts the round. Fails after the last one.
+    /// Waits before a cancelled transaction is sent again. Fails if it should not be repeated any more.
     pub(super) async fn wait_to_repeat(
         &self,
-        round: &mut u32,
+        attempts: &mut Attempts,
         reasons: &[CancellationReason],
     ) -> Result<(), ParkingError> {
-        let is_throttled = reasons.contains(&CancellationReason::Throttled);
-        let rounds = if is_throttled {
-            ROUNDS
+        attempts.cancelled += 1;
+        let count = attempts.cancelled;
+        if count < ROUNDS {
+            back_off(count - 1).await;
+        } else if reasons.contains(&CancellationReason::Throttled) {
+            return Err(self.broken(format!(
+                "{THROTTLED}: a transaction was cancelled {count} times"
+            )));
+        } else if attempts.start.elapsed() < CONFLICT_TIMEOUT {
+            // Short delays let the workers that have waited longest take the next pause of a busy one.
+            tokio::time::sleep(MIN_PAUSE.mul_f32(fastrand::f32())).await;
         } else {
-            CONFLICT_ROUNDS
-        };
-        if *round + 1 < rounds {
-            back_off(*round).await;
-            *round += 1;
-            Ok(())
-        } else if is_throttled {
-            Err(self.broken(format!(
-                "{THROTTLED}: a transaction was cancelled {ROUNDS} times"
-            )))
-        } else {
-            Err(self.broken(format!(
-                "a transaction conflicted with another {CONFLICT_ROUNDS} times"
-            )))
+            return Err(self.broken(format!(
+                "a transaction conflicted with another {count} times"
+            )));
         }
+        Ok(())
     }
 
     /// Updates a key's record and returns the new record, or `None` if the condition fails.

@@ -147,19 +147,19 @@ async fn workers_that_saturate_one_total_store_every_event() {
         let keys = keys_in_shard(0, workers * KEYS);
         let fill = async |(name, backlog): (&String, &Backlog)| {
             let mut key = backlog.key(BacklogId::new(name, "app"), None);
+            let mut longest = Duration::ZERO;
             for number in 1..=EVENTS {
-                // A worker also repeats a write that the store has given up.
-                while let Err(error) = key.add(&mut entry(name, number, NOW), None).await {
-                    assert!(error.to_string().contains("conflicted"), "{error}");
-                    println!("{workers} workers: {error}");
-                    key = backlog.open(name, "app").await.unwrap();
-                }
+                let start = std::time::Instant::now();
+                key.add(&mut entry(name, number, NOW), None).await.unwrap();
+                longest = longest.max(start.elapsed());
             }
+            longest
         };
-        join_all(keys.iter().zip(backlogs.iter().cycle()).map(fill)).await;
+        let waits = join_all(keys.iter().zip(backlogs.iter().cycle()).map(fill)).await;
+        let longest = waits.iter().max().unwrap();
         let usage = table.proxy.take_usage();
         let events = waiting_events(&backlogs[0]).await;
-        println!("{workers} workers, {events} events: {usage:?}");
+        println!("{workers} workers, {events} events, longest write {longest:.1?}: {usage:?}");
         assert_eq!(events, keys.len() as u64 * EVENTS);
         assert_eq!(usage.conflicts > 0, workers > 1);
     }
