@@ -123,7 +123,7 @@ scenario('a route takes several types, and its form decides what becomes of the 
   assert.deepEqual(await settings('routing'), { unmatched: 'skip' });
 });
 
-scenario('a filter, a template and a subscription are set, and an event is previewed', {}, async ({ sample, page, signInAs, open, sees, finds, follow, fill, press }) => {
+scenario('a filter and a template are tried and set, as is a subscription, and an event is previewed', { statuses: [422] }, async ({ sample, page, signInAs, open, sees, finds, follow, fill, press }) => {
   // Unless the plugin cache has the template engine, the preview compiles it, which takes minutes on a busy machine.
   page.setDefaultTimeout(300_000);
   const [markup, template] = ['</textarea><script>alert(1)</script>', '{\n"text": "Hi {{ body.name }}"\n}'];
@@ -136,10 +136,19 @@ scenario('a filter, a template and a subscription are set, and an event is previ
   await open('/tenants/acme/destinations/app/edit');
   await page.getByText('Template', { exact: true }).click();
   await fill('Body template', template);
+  await submit('Try on recent events');
+  assert.deepEqual(JSON.parse(await page.locator('#trial pre').innerText()), { text: `Hi ${markup}` });
+  assert.equal((await settings('destinations/app')).template, undefined);
   await submit('Save');
   assert.deepEqual((await settings('destinations/app')).template, { body: template });
   await open('/tenants/acme/routes/all/edit');
-  await fill('Filter', `body.name == '${markup}'`);
+  for (const [filter, result] of [['body.a && body.b', /column 8.*Use .?and/], ["body.name == 'other'", /^filtered$/], [`body.name == '${markup}'`, /^matched$/]]) {
+    await fill('Filter', filter);
+    await submit('Try on recent events');
+    await sees(result);
+  }
+  assert.equal(await page.locator('body script').count(), 0);
+  assert.equal((await settings('routes/all')).when, undefined);
   await submit('Save');
   await sees(markup);
   await follow('Subscribe to notifications');

@@ -64,7 +64,7 @@ fn basics(visit: &Visit) -> Section {
     let mut inputs = vec![
         input("url", "URL")
             .example("https://app.example.com/webhooks")
-            .help("Events are sent here with POST. To change it later, you must enter this destination's secrets again.")
+            .help("Events are sent here with POST. If you change it later, you must enter this destination's secrets again. The signing secret is kept if only the path changes.")
             .required(true),
         Input::new(&["secrets"], "Signing secret", InputKind::Secret(signing))
             .help("Your application verifies requests with it, using a Standard Webhooks library. Copy it now, because it is never shown again."),
@@ -156,6 +156,7 @@ impl ObjectForm for DestinationForm {
     const NOUN: &str = "destination";
     const ON_DELETION: &str =
         "The events in its backlog will be parked. This fails while a route uses the destination.";
+    const HAS_TRIAL: bool = true;
 
     async fn describe(visit: &Visit, draft: &mut Draft) -> Result<()> {
         let settings = &draft.settings;

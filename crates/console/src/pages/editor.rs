@@ -3,11 +3,12 @@
 use std::sync::Arc;
 
 use axum::http::{Method, StatusCode};
-use hookgate_control::Finding;
+use hookgate_control::{Finding, Trial};
 use maud::{Markup, html};
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde_json::{Value, json};
 
+use super::preview;
 use crate::client::{ApiCall, Problem, Result};
 use crate::form::{self, Input, Section};
 use crate::model::TenantObject;
@@ -24,6 +25,8 @@ pub(crate) trait ObjectForm: 'static {
     const ON_DELETION: &str;
     /// Whether each object has a page besides its form.
     const HAS_PAGE: bool = true;
+    /// Whether the settings can be tried on recent events before they are saved.
+    const HAS_TRIAL: bool = false;
 
     /// Fills in the inputs, and the initial settings of a new object.
     fn describe(visit: &Visit, draft: &mut Draft) -> impl Future<Output = Result<()>> + Send;
@@ -98,6 +101,7 @@ fn page<F: ObjectForm>(
     visit: &Visit,
     mut draft: Draft,
     problem: Option<&Problem>,
+    trial: Option<&Trial>,
 ) -> Result<Reply> {
     let noun = F::NOUN;
     let is_new = draft.is_new();
@@ -125,6 +129,8 @@ fn page<F: ObjectForm>(
     let form = Form {
         settings: &draft.settings,
         hidden,
+        tried: trial.map(|_| &visit.fields),
+        has_trial: F::HAS_TRIAL,
         back_url: Some(page_url::<F>(visit, &visit.object)),
         ..Form::new(
             &draft.sections,
@@ -140,14 +146,15 @@ fn page<F: ObjectForm>(
         "danger",
         &[("etag", etag.unwrap_or_default())],
     );
-    Page::new(title, html! { (draft.introduction) (form) })
+    let body = html! { (draft.introduction) (form) @if let Some(trial) = trial { (preview::trial(visit, trial)) } };
+    Page::new(title, body)
         .with_actions(html! { @if !is_new { (confirmation("Delete", F::ON_DELETION, delete)) } })
         .with_problem(problem)
         .into()
 }
 
 pub(crate) async fn show<F: ObjectForm>(visit: Arc<Visit>) -> Result<Reply> {
-    page::<F>(&visit, load::<F>(&visit).await?, None)
+    page::<F>(&visit, load::<F>(&visit).await?, None, None)
 }
 
 /// Creates an object under the submitted name, in the collection at `target`. Returns its name and the API's response.
@@ -157,12 +164,23 @@ pub(super) async fn create<T: DeserializeOwned>(
     query: &str,
     settings: &Value,
 ) -> Result<(String, T)> {
+    send_new(visit, Method::PUT, target, query, settings).await
+}
+
+/// Like [`create`], with any method. `suffix` follows the name.
+async fn send_new<T: DeserializeOwned>(
+    visit: &Visit,
+    method: Method,
+    target: &str,
+    suffix: &str,
+    settings: &Value,
+) -> Result<(String, T)> {
     let name = visit
         .fields
         .get("name")
         .ok_or_else(|| Problem::invalid("name", "enter a name"))?
         .to_lowercase();
-    let call = ApiCall::new(Method::PUT, &format!("{target}/{}{query}", segment(&name)));
+    let call = ApiCall::new(method, &format!("{target}/{}{suffix}", segment(&name)));
     match visit.send(call.with_json(settings).expecting(None)).await {
         Ok((object, _)) => Ok((name, object)),
         Err(problem) => Err(match problem.status() {
@@ -206,32 +224,53 @@ async fn change_object<F: ObjectForm, T: DeserializeOwned>(
     .await
 }
 
-async fn save<F: ObjectForm>(visit: &Visit, draft: &Draft) -> Result<TenantObject<IgnoredAny>> {
+fn submitted<F: ObjectForm>(visit: &Visit, draft: &Draft) -> Result<Value> {
     let mut settings = form::apply(&draft.sections, &draft.settings, &visit.fields)?;
     F::finish(&mut settings)?;
+    Ok(settings)
+}
+
+async fn try_out<F: ObjectForm>(visit: &Visit, draft: &Draft) -> Result<Trial> {
+    let settings = submitted::<F>(visit, draft)?;
+    let mut trial: Trial = send::<F, _>(visit, draft, Method::POST, "/preview", &settings).await?;
+    remove_unused_warning(&mut trial.warnings);
+    Ok(trial)
+}
+
+/// Every new destination has this warning, and its page says so too.
+fn remove_unused_warning(warnings: &mut Vec<Finding>) {
+    warnings.retain(|warning| !warning.message.starts_with("no route uses"));
+}
+
+async fn save<F: ObjectForm>(visit: &Visit, draft: &Draft) -> Result<TenantObject<IgnoredAny>> {
+    let settings = submitted::<F>(visit, draft)?;
     let check = async {
-        put::<F>(visit, draft, &settings, "?dry_run=true")
+        send::<F, IgnoredAny>(visit, draft, Method::PUT, "?dry_run=true", &settings)
             .await
             .map(drop)
     };
     F::save_related(visit, check).await?;
-    put::<F>(visit, draft, &settings, "").await
+    send::<F, _>(visit, draft, Method::PUT, "", &settings).await
 }
 
-async fn put<F: ObjectForm>(
+/// Sends the settings to the object's path, followed by `suffix`.
+async fn send<F: ObjectForm, T: DeserializeOwned>(
     visit: &Visit,
     draft: &Draft,
+    method: Method,
+    suffix: &str,
     settings: &Value,
-    query: &str,
-) -> Result<TenantObject<IgnoredAny>> {
+) -> Result<T> {
     if draft.is_new() {
-        Ok(create(visit, &format!("/{}s", F::NOUN), query, settings)
-            .await?
-            .1)
+        Ok(
+            send_new(visit, method, &format!("/{}s", F::NOUN), suffix, settings)
+                .await?
+                .1,
+        )
     } else {
         change_object::<F, _>(
             visit,
-            ApiCall::new(Method::PUT, &(path::<F>(&visit.object) + query)).with_json(settings),
+            ApiCall::new(method, &(path::<F>(&visit.object) + suffix)).with_json(settings),
         )
         .await
     }
@@ -265,14 +304,15 @@ pub(crate) async fn submit<F: ObjectForm>(visit: Arc<Visit>) -> Result<Reply> {
         );
     }
     let draft = load::<F>(&visit).await?;
+    if F::HAS_TRIAL && visit.fields.get("action") == Some("try") {
+        let tried = try_out::<F>(&visit, &draft).await;
+        return page::<F>(&visit, draft, tried.as_ref().err(), tried.as_ref().ok());
+    }
     match save::<F>(&visit, &draft).await {
         Ok(mut object) => {
-            // Every new destination has this warning, and its page says so too.
-            object
-                .warnings
-                .retain(|warning| !warning.message.starts_with("no route uses"));
+            remove_unused_warning(&mut object.warnings);
             saved(page_url::<F>(&visit, &object.name), &object.warnings)
         }
-        Err(problem) => page::<F>(&visit, draft, Some(&problem)),
+        Err(problem) => page::<F>(&visit, draft, Some(&problem), None),
     }
 }

@@ -1,13 +1,16 @@
-//! Shows which of the current routes match a stored event, and the requests that would deliver it.
+//! Shows which routes match stored events, and the requests that would deliver them, with the current or unsaved settings.
 
 use std::sync::Arc;
 
-use hookgate_control::{DestinationPreview, EventPreview, RequestPreview, RoutePreview};
+use hookgate_control::{
+    DestinationPreview, EventPreview, RequestPreview, RoutePreview, Trial, TriedEvent,
+};
 use maud::{Markup, html};
 
 use crate::client::Result;
-use crate::view::components::{badge, notice, table};
-use crate::view::format::count;
+use crate::view::components::{badge, empty, notice, table};
+use crate::view::form::finding;
+use crate::view::format::{count, time};
 use crate::view::layout::{Page, Reply};
 use crate::visit::{Visit, segment};
 
@@ -41,21 +44,64 @@ fn request(request: &RequestPreview) -> Markup {
     }
 }
 
-fn destination(destination: &DestinationPreview) -> Markup {
+fn requests(destination: &DestinationPreview) -> Markup {
     let shown = destination.requests.len();
     html! {
+        @if let Some(error) = &destination.error {
+            (notice("bad", "the event would be parked", Some(error.as_str())))
+        } @else if let Some(url) = &destination.refetch {
+            p { "The requests depend on a refetch, which a preview does not make. Its URL is " code { bdi { (url) } } "." }
+        } @else if destination.items == 0 {
+            p.muted { "Nothing would be sent." }
+        } @else if destination.items > shown {
+            p.muted { "The first " (shown) " of " (destination.items) " requests." }
+        }
+        @for built in &destination.requests { (request(built)) }
+    }
+}
+
+fn tried_event(visit: &Visit, tried: &TriedEvent, is_open: bool) -> Markup {
+    let event = &tried.event;
+    let has = |result: &&str| tried.routes.iter().any(|route| route.result == *result);
+    let result = match &tried.destination {
+        Some(destination) if destination.error.is_some() => "failed",
+        _ => ["failed", "matched", "filtered", "skipped"]
+            .into_iter()
+            .find(has)
+            .unwrap_or("unknown"),
+    };
+    html! {
         section.card.preview {
-            h2 { "To " bdi { (destination.name) } }
-            @if let Some(error) = &destination.error {
-                (notice("bad", "the event would be parked", Some(error.as_str())))
-            } @else if let Some(url) = &destination.refetch {
-                p { "The requests depend on a refetch, which a preview does not make. Its URL is " code { bdi { (url) } } "." }
-            } @else if destination.items == 0 {
-                p.muted { "Nothing would be sent." }
-            } @else if destination.items > shown {
-                p.muted { "The first " (shown) " of " (destination.items) " requests." }
+            p {
+                (badge(result)) " "
+                a href=(visit.link(&format!("/deliveries/{}", segment(&event.delivery)))) target="_blank" { bdi { (event.kind) } } " "
+                span.mono { bdi { (event.provider_id) } } " "
+                span.muted { (time(event.received_at)) " UTC" }
             }
-            @for built in &destination.requests { (request(built)) }
+            @if let Some(error) = &tried.error { p.muted { "There is no result: " bdi { (error) } } }
+            @for route in tried.routes.iter().filter(|route| route.result == result) {
+                p.muted { "Route " bdi { (route.name) } ": " bdi { (route.reason) } }
+            }
+            @if let Some(destination) = &tried.destination {
+                details open[is_open || result == "failed"] { summary { "Requests" } (requests(destination)) }
+            }
+        }
+    }
+}
+
+/// Shows the results of a form's unsaved settings. The form's button leads to the id `trial`.
+pub(super) fn trial(visit: &Visit, trial: &Trial) -> Markup {
+    let first = trial
+        .items
+        .iter()
+        .position(|tried| tried.destination.is_some());
+    html! {
+        section id="trial" {
+            h2 { "Results for " (count(trial.items.len() as u64, "recent event")) }
+            p.muted { "Nothing has been saved or sent. Secrets are shown as ***." }
+            @for warning in &trial.warnings { (finding("warn", warning)) }
+            @if trial.items.is_empty() { div.card.flush { (empty("No events yet", "Try again when a source of this tenant has accepted one.")) } }
+            @for (index, tried) in trial.items.iter().enumerate() { (tried_event(visit, tried, first == Some(index))) }
         }
     }
 }
@@ -80,7 +126,7 @@ pub(crate) async fn show(visit: Arc<Visit>) -> Result<Reply> {
         @if !preview.routes.is_empty() {
             div.card.flush { (table(&["Route", "Result", "Destinations", "Reason"], html! { @for route in &preview.routes { (row(route)) } })) }
         }
-        @for selected in &preview.destinations { (destination(selected)) }
+        @for selected in &preview.destinations { section.card.preview { h2 { "To " bdi { (selected.name) } } (requests(selected)) } }
     };
     let actions = html! { a.button href=(visit.link(&path)) { "Back to the event" } };
     Page::new("Preview", body).with_actions(actions).into()

@@ -106,6 +106,7 @@ impl ObjectForm for RouteForm {
     const NOUN: &str = "route";
     const ON_DELETION: &str = "Events that no other route matches will be parked or skipped. The backlog of a destination that is left without a route will be parked.";
     const HAS_PAGE: bool = false;
+    const HAS_TRIAL: bool = true;
 
     async fn describe(visit: &Visit, draft: &mut Draft) -> Result<()> {
         let mut names = destinations(visit).await?;

@@ -104,21 +104,73 @@ impl Control {
         object: &T,
     ) -> ApiResult<Outcome<T>> {
         self.edit(call, tenant, |document| {
-            if T::DELIVERS && !self.host.settings().allows_destinations {
-                return Err(ApiError::conflict(
-                    "this gateway leaves the delivery of events to other consumers\nhint: remove `destinations = false` from [api]",
-                ));
-            }
-            let before = existing::<T>(call, document, name)?;
-            if before.is_none() && T::all(document).len() >= MAX_OBJECTS {
-                return Err(ApiError::conflict(format!("a tenant can have at most {MAX_OBJECTS} {}s", T::NOUN)));
-            }
-            if let Some(route) = T::dependent_route(document, tenant, name).filter(|_| before.is_none()) {
-                return Err(ApiError::conflict(format!("the route `{route}` uses this name for a global destination\nhint: choose another name")));
-            }
-            let audit = self.audit_object::<T>(call, if before.is_some() { "update" } else { "create" }, tenant, name);
-            replace(call, document, name, (before, object.clone()), audit)
+            self.put_into(call, document, [tenant, name], object)
         })
+    }
+
+    /// Validates an object like [`Self::put_object`], and stores nothing. Returns the tenant's settings with the object, and
+    /// with only the routes that concern it.
+    pub fn draft_object<T: TenantObject>(
+        &self,
+        call: Call,
+        tenant: &str,
+        name: &str,
+        object: &T,
+    ) -> ApiResult<Outcome<TenantDocument>> {
+        let call = Call {
+            is_dry_run: true,
+            ..call
+        };
+        self.edit(&call, tenant, |document| {
+            let edit = self.put_into(&call, document, [tenant, name], object)?;
+            let mut draft = document.clone();
+            T::isolate(&mut draft, tenant, name);
+            Ok(Edit {
+                outcome: Outcome {
+                    value: draft,
+                    managed_by: edit.outcome.managed_by,
+                    etag: edit.outcome.etag,
+                    is_new: edit.outcome.is_new,
+                    warnings: edit.outcome.warnings,
+                },
+                audit: edit.audit,
+                checked: edit.checked,
+            })
+        })
+    }
+
+    fn put_into<T: TenantObject>(
+        &self,
+        call: &Call,
+        document: &mut TenantDocument,
+        [tenant, name]: [&str; 2],
+        object: &T,
+    ) -> ApiResult<Edit<T>> {
+        if T::DELIVERS && !self.host.settings().allows_destinations {
+            return Err(ApiError::conflict(
+                "this gateway leaves the delivery of events to other consumers\nhint: remove `destinations = false` from [api]",
+            ));
+        }
+        let before = existing::<T>(call, document, name)?;
+        if before.is_none() && T::all(document).len() >= MAX_OBJECTS {
+            return Err(ApiError::conflict(format!(
+                "a tenant can have at most {MAX_OBJECTS} {}s",
+                T::NOUN
+            )));
+        }
+        if let Some(route) = T::dependent_route(document, tenant, name).filter(|_| before.is_none())
+        {
+            return Err(ApiError::conflict(format!(
+                "the route `{route}` uses this name for a global destination\nhint: choose another name"
+            )));
+        }
+        let audit = self.audit_object::<T>(
+            call,
+            if before.is_some() { "update" } else { "create" },
+            tenant,
+            name,
+        );
+        replace(call, document, name, (before, object.clone()), audit)
     }
 
     pub fn rotate_secret(

@@ -60,6 +60,14 @@ pub(crate) trait TenantObject:
         Vec::new()
     }
 
+    /// Returns whether the addresses differ from those of `before` only in the path or the query of `url`.
+    fn keeps_origin_of(&self, _before: &Self) -> bool {
+        false
+    }
+
+    /// Removes the routes that do not concern the object `name`, so that a preview shows only that object.
+    fn isolate(_document: &mut TenantDocument, _tenant: &str, _name: &str) {}
+
     /// Masks the credentials that are not among the object's secrets.
     fn mask_for_viewer(&mut self) {}
 
@@ -152,6 +160,36 @@ impl TenantObject for DestinationSettings {
         self.addresses()
     }
 
+    fn keeps_origin_of(&self, before: &Self) -> bool {
+        let origin = |settings: &Self| {
+            let url = settings.url.as_deref()?.trim().parse::<Uri>().ok()?;
+            Some((url.scheme()?.clone(), url.authority()?.clone()))
+        };
+        let mut reverted = self.clone();
+        reverted.url.clone_from(&before.url);
+        origin(self).is_some()
+            && origin(self) == origin(before)
+            && reverted.addresses() == before.addresses()
+    }
+
+    /// A destination without a route gets one for all events.
+    fn isolate(document: &mut TenantDocument, tenant: &str, name: &str) {
+        let names = [name.to_owned(), format!("{tenant}/{name}")];
+        document.routes.retain(|_, route| {
+            if let Some(to) = &mut route.to {
+                to.retain(|other| names.contains(other));
+            }
+            !route.destinations().is_empty()
+        });
+        if document.routes.is_empty() {
+            let route = RouteSettings {
+                to: Some(vec![name.to_owned()]),
+                ..RouteSettings::default()
+            };
+            document.routes.insert("all".into(), route);
+        }
+    }
+
     fn check(&self) -> ApiResult<()> {
         for (field, url) in self.urls() {
             if url.is_some_and(|url| SecretRef::parse(url.trim()).is_some()) {
@@ -199,6 +237,10 @@ impl TenantObject for RouteSettings {
 
     fn as_route(&self) -> Option<&RouteSettings> {
         Some(self)
+    }
+
+    fn isolate(document: &mut TenantDocument, _tenant: &str, name: &str) {
+        document.routes.retain(|other, _| other == name);
     }
 
     fn all(document: &mut TenantDocument) -> &mut BTreeMap<String, Self> {

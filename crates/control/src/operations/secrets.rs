@@ -15,6 +15,10 @@ use crate::time;
 /// The maximum number of values in one field. Each one is tried on every delivery, or signs every request.
 const MAX_VALUES: usize = 8;
 
+/// The field with a destination's signing secrets. They are never sent, unlike a token or a password, which another path
+/// on a shared host could reveal to somebody else.
+const SIGNING_SECRETS: &str = "secrets";
+
 const MAX_OVERLAP_DAYS: u64 = 90;
 
 /// A new value for one of a source's secrets.
@@ -36,6 +40,7 @@ pub(super) fn store<T: TenantObject>(
 ) -> ApiResult<()> {
     let mut before = before.cloned().unwrap_or_default();
     let is_moved = before.addresses() != object.addresses();
+    let keeps_origin = object.keeps_origin_of(&before);
     let known = before.secret_fields();
     let mut fields = object.secret_fields();
     if let Some(same) = fields
@@ -48,6 +53,7 @@ pub(super) fn store<T: TenantObject>(
         ));
     }
     for (field, secret) in &mut fields {
+        let may_move = keeps_origin && field.as_str() == SIGNING_SECRETS;
         let mut ids = known
             .iter()
             .filter(|(other, _)| other == field)
@@ -74,7 +80,7 @@ pub(super) fn store<T: TenantObject>(
                     "this field has no stored secret with that id\nhint: send the secret's value as a string",
                 ));
             }
-            Secret::Stored(_) if is_moved => {
+            Secret::Stored(_) if is_moved && !may_move => {
                 return Err(ApiError::invalid(
                     field,
                     "a URL or a broker has changed, so the destination's secrets must be sent again",

@@ -134,3 +134,33 @@ fn operators_reach_the_events_of_the_system_tenant() {
         process.expect(&token, &line, &json!({}), 404);
     }
 }
+
+#[test]
+fn settings_are_tried_under_the_rules_for_saving_them_and_are_not_stored() {
+    let site = Site::sqlite();
+    let process = site.start();
+    let token = process.tenant("acme");
+    site.create_history();
+    let audit = process.get("audit");
+    for (kind, settings, status) in [
+        ("destinations", json!({ "template": { "body": "a" } }), 200),
+        ("destinations", json!({ "transform": "own.wasm" }), 403),
+        ("destinations", json!({ "refetch": {} }), 403),
+        (
+            "destinations",
+            json!({ "secrets": [{ "stored": "a" }] }),
+            422,
+        ),
+        ("routes", json!({ "type": "a.*" }), 200),
+        ("routes", json!({ "to": ["archive"] }), 422),
+    ] {
+        let line = format!("POST tenants/acme/{kind}/x/preview");
+        process.expect(&token, &line, &settings, status);
+        assert_eq!(
+            process.get(&format!("tenants/acme/{kind}"))["items"],
+            json!([])
+        );
+    }
+    assert_eq!(process.get("audit"), audit);
+    process.admin("POST tenants/in-file/routes/x/preview", &json!({}), 409);
+}

@@ -123,6 +123,34 @@ fn a_stored_secret_stays_in_its_field_and_with_its_urls() {
 }
 
 #[test]
+fn only_a_signing_secret_follows_its_url_and_only_to_another_path() {
+    const PUT: &str = "PUT tenants/acme/destinations/app";
+    let site = Site::sqlite();
+    let process = site.start();
+    let token = process.tenant("acme");
+    let original = json!({ "url": "https://example.com/a", "secrets": ["signing"], "secret_headers": { "x-key": "token" } });
+    let mut changed = process.expect(&token, PUT, &original, 201)["settings"].take();
+    changed["url"] = "https://example.com/b?c".into();
+    let error = process.expect(&token, PUT, &changed, 422);
+    assert_eq!(error["errors"][0]["field"], "secret_headers.x-key");
+
+    changed["secret_headers"]["x-key"] = "token".into();
+    process.expect(&token, PUT, &changed, 200);
+    for url in [
+        "http://example.com/b",
+        "https://example.com:8443/b",
+        "https://example.com.example.net/b",
+        "https://example.com@example.net/b",
+    ] {
+        changed["url"] = url.into();
+        let error = process.expect(&token, PUT, &changed, 422);
+        assert_eq!(error["errors"][0]["field"], "secrets", "{url}");
+    }
+    let secrets = process.applied("acme").unwrap().secrets;
+    assert!(secrets.iter().any(|secret| secret == "signing"));
+}
+
+#[test]
 fn a_tenant_that_schema_version_1_has_encrypted_can_be_read() {
     let keys = Keyring::new(vec![
         EncryptionKey::new(format!("\u{feff}{KEY}\r\n").as_bytes()).unwrap(),

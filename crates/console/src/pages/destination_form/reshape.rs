@@ -48,7 +48,7 @@ pub(super) fn template(settings: &Value, is_http: bool) -> Section {
     let mut inputs = vec![
         Input::new(&["template", "body"], "Body template", InputKind::Multiline)
             .example(r#"{"text": "{{ body.pusher.name }} pushed"}"#)
-            .help("Its variables are body, headers and event. An event's page has a preview."),
+            .help("Its variables are body, headers and event. You can try it on recent events before you save it."),
         select(
             "template.format",
             "Format",

@@ -85,3 +85,45 @@ async fn a_tenant_previews_only_its_own_events_routes_and_destinations() {
         .await;
     assert_eq!(application.mock.calls(), 2);
 }
+
+#[tokio::test]
+async fn unsaved_settings_are_tried_on_the_tenants_recent_events() {
+    let application = Application::start().await;
+    let site = site_with(&format!("[history]\n{}", global(&application)));
+    let gateway = site.serve().await;
+    let client = Client::for_gateway(&gateway);
+    for (tenant, id) in [("acme", "a1"), ("other", "b1")] {
+        client.onboard(tenant, &application).await;
+        send(&gateway, tenant, id).await;
+        site.until_found(&format!("--tenant {tenant}"), &[id]).await;
+    }
+    application.mock.until_calls(4).await;
+    let token = json!({ "name": "acme", "role": "tenant", "tenant": "acme" });
+    let token = client.expect("POST tokens", token, 201).await;
+    let try_out = async |object: &str, settings: Value| {
+        let line = format!("POST tenants/acme/{object}/preview");
+        let secret = token["secret"].as_str().unwrap();
+        let body = settings.to_string().into_bytes();
+        let mut trial = client.send(secret, &line, body, 200).await;
+        let text = trial.to_string();
+        assert!(
+            !text.contains("archive") && !text.contains("hush"),
+            "{text}"
+        );
+        assert_eq!(trial["items"].as_array().unwrap().len(), 1);
+        trial["items"][0].take()
+    };
+    for (kind, result) in [("hmac.other", "skipped"), ("*", "matched")] {
+        let tried = try_out("routes/new", json!({ "type": kind, "to": ["app"] })).await;
+        assert_eq!(tried["event"]["provider_id"], "a1");
+        assert_eq!(tried["routes"].as_array().unwrap().len(), 1);
+        assert_eq!(tried["routes"][0]["result"], result);
+    }
+    let settings =
+        json!({ "url": "https://example.com/new", "secret_headers": { "x-key": "hush" } });
+    let tried = try_out("destinations/new", settings).await;
+    let request = &tried["destination"]["requests"][0];
+    assert_eq!(request["url"], "https://example.com/new");
+    assert_contains(&request.to_string(), "x-key: ***");
+    assert_eq!(application.mock.calls(), 4);
+}
