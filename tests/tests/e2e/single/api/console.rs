@@ -34,6 +34,11 @@ async fn failures_are_found_and_repaired() {
 }
 
 #[tokio::test]
+async fn a_thousand_parked_keys_are_repaired_in_three_clicks() {
+    run_in_browser("bulk", &[]).await;
+}
+
+#[tokio::test]
 async fn updates_do_not_interrupt_the_user() {
     run_in_browser("updates", &[]).await;
 }
