@@ -28,7 +28,25 @@ scenario('a failed event is found, explained and replayed, and its key is retrie
   assert.deepEqual(sample.accepted.map((request) => request.match(/"currency":"(\w+)"/)[1]), ['XXX', 'XXX', 'EUR']);
 });
 
-scenario('an idempotency key finds its event, and parked keys are retried by selection and all at once', {}, async ({ sample, page, signInAs, open, finds, sees, follow, press, fill }) => {
+scenario("one search leads from an application's webhook-id to its event", {}, async ({ sample, page, signInAs, finds, sees, follow, press, fill }) => {
+  await sample.addTenant('acme');
+  await sample.api('PUT', 'tenants/acme/destinations/app', { url: `${sample.applicationUrl}/acme`, allow_private: true, secrets: [`whsec_${btoa('the signing secret of the sample')}`] });
+  await sample.send('acme', {}, { id: 'evt_wanted', type: 'order.paid' });
+  await until('the event is delivered', () => sample.accepted.length === 1);
+  const logged = sample.latestHeaders['webhook-id'];
+  await sample.send('acme', {}, { id: 'evt_later' });
+  await signInAs();
+  await finds('/events', 'evt_later');
+
+  await fill('Find', logged);
+  await press('Search');
+  await sees('There are no older ones');
+  assert.deepEqual(await page.locator('td[data-label="Id"]').allInnerTexts(), ['evt_wanted']);
+  await follow('order.paid');
+  await sees('Idempotency key');
+});
+
+scenario('parked keys are retried by selection and all at once', {}, async ({ sample, page, signInAs, open, finds, sees, follow, press }) => {
   const KEYS = 130;
   await sample.addTenant('acme');
   sample.respond = (_, body) => [422, body.includes('"c0"') ? 'unknown customer' : 'out of stock'];
@@ -36,13 +54,6 @@ scenario('an idempotency key finds its event, and parked keys are retried by sel
   await signInAs();
   await finds('/tenants/acme/parked', `out of stock\tacme/app\t${KEYS - 1}`);
   await sees('unknown customer');
-
-  await until('the event is recorded', async () => (await sample.api('GET', 'events?id=evt_7')).items.length === 1);
-  await open('/events');
-  await fill('Find', (await sample.api('GET', 'events?id=evt_7')).items[0].idempotency_key);
-  await press('Search');
-  await sees('There are no older ones');
-  assert.deepEqual(await page.locator('td[data-label="Id"]').allInnerTexts(), ['evt_7']);
 
   sample.respond = () => [200, 'ok'];
   await open('/parked');
@@ -91,14 +102,19 @@ scenario('the overview counts deliveries, and each problem links to its fix', {}
   assert.deepEqual(audited, ['skip', 'resume', 'pause', 'test']);
 });
 
-scenario('a destination that limits requests is shown as such', {}, async ({ sample, signInAs, finds, follow, sees }) => {
+scenario('a destination that limits requests is shown as such, and its events say until when they wait', {}, async ({ sample, signInAs, finds, follow, sees }) => {
   await sample.addTenant('acme');
   sample.respond = () => [429, '', { 'retry-after': '600' }];
-  await sample.send('acme', {});
+  for (const id of ['first', 'second']) await sample.send('acme', { customer: 'c' }, { id });
   await signInAs();
   await finds('', 'rate-limited');
   await follow(/acme\/app/);
   await sees('This destination is limiting requests');
+  await finds('/events?state=waiting', 'second');
+  await finds('/deliveries/second', 'An earlier event of its key must be delivered first');
+  await finds('/deliveries/first', 'limiting requests with HTTP 429. The next attempt is not before');
+  await sees(/UTC, in \d+ min/);
+  await finds('/tenants/acme/destinations/app', 'Next attempt');
 });
 
 scenario('the API and the console skip one item of a split event', {}, async ({ sample, page, signInAs, finds, sees, press }) => {

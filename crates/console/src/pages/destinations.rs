@@ -175,29 +175,28 @@ async fn latest_failure(visit: &Visit, latest: &LatestResults) -> Option<Markup>
     })
 }
 
-/// Reads one backlog from the store, because the list of all may not show a pause yet. Fails if there is no such destination.
-async fn own_backlog(visit: &Visit, path: &str, name: &str) -> Result<Result<List<Backlog>>> {
-    match visit
-        .get::<DestinationStatus>(&format!("{path}/status"))
-        .await
-    {
-        Ok(status) => {
-            let backlog = Backlog {
-                tenant: visit.tenant.clone(),
-                name: name.to_owned(),
-                events: status.backlog_events,
-                paused_since: status.paused_since,
-            };
-            Ok(Ok(List {
-                items: vec![backlog],
-                next: None,
-                scan: None,
-                gaps: Vec::new(),
-                warnings: Vec::new(),
-            }))
-        }
+/// Reads one status from the store, because the list of all may not show a pause yet. Fails if there is no such destination.
+async fn own_status(visit: &Visit, path: &str) -> Result<Result<DestinationStatus>> {
+    let status: Result<DestinationStatus> = visit.get(&format!("{path}/status")).await;
+    match status {
         Err(problem) if matches!(problem.status, 403 | 404) => Err(problem),
-        Err(problem) => Ok(Err(problem)),
+        status => Ok(status),
+    }
+}
+
+fn as_backlogs(visit: &Visit, name: &str, status: &DestinationStatus) -> List<Backlog> {
+    let backlog = Backlog {
+        tenant: visit.tenant.clone(),
+        name: name.to_owned(),
+        events: status.backlog_events,
+        paused_since: status.paused_since,
+    };
+    List {
+        items: vec![backlog],
+        next: None,
+        scan: None,
+        gaps: Vec::new(),
+        warnings: Vec::new(),
     }
 }
 
@@ -242,7 +241,10 @@ async fn details(visit: &Visit, message: Markup) -> Result<Reply> {
         ),
         None => (None, visit.object.clone()),
     };
-    let (all, notices) = read(visit, own_backlog(visit, &path, &name).await?).await?;
+    let status = own_status(visit, &path).await?;
+    let next_attempt = status.as_ref().ok().and_then(|status| status.next_attempt);
+    let backlogs = status.map(|status| as_backlogs(visit, &name, &status));
+    let (all, notices) = read(visit, backlogs).await?;
     let steps = setup::after_destination(visit).await;
     let destination = all
         .into_iter()
@@ -264,6 +266,7 @@ async fn details(visit: &Visit, message: Markup) -> Result<Reply> {
             div { dt { "Circuit" } dd { (destination.circuit()) } }
             div { dt { "Backlog" } dd { (destination.backlog.map_or("–".into(), number)) } }
             div { dt { "Last delivery" } dd { @if destination.has_history { (ago(latest.succeeded_at, visit.now)) } @else { "–" } } }
+            @if let Some(at) = next_attempt { div { dt { "Next attempt" } dd { (event::upcoming(at, visit.now)) } } }
             @if let Some(object) = &object { (target(&object.settings)) }
         }
         (failure.unwrap_or_default())

@@ -3,13 +3,15 @@
 use std::sync::Arc;
 
 use bytesize::ByteSize;
-use hookgate_control::{Event, EventState, StoredRequest, Timeline, TimelineEntry, Timestamp};
+use hookgate_control::{
+    Event, EventState, StoredRequest, Timeline, TimelineEntry, Timestamp, Wait, WaitReason,
+};
 use maud::{Markup, html};
 
 use super::parked;
 use crate::client::{Problem, Result};
 use crate::view::components::{action_button, badge, empty, gaps};
-use crate::view::format::{api_name, count, rfc3339, time, time_part};
+use crate::view::format::{api_name, count, duration, rfc3339, time, time_part};
 use crate::view::layout::{Page, Reply};
 use crate::view::payload;
 use crate::visit::{Visit, link, segment, with_query};
@@ -78,6 +80,50 @@ fn facts(visit: &Visit, event: &Event) -> Markup {
     }
 }
 
+/// Shows a time in the future, and how far away it is.
+pub(super) fn upcoming(at: Timestamp, now: u64) -> Markup {
+    html! { (time(at)) " UTC, in " (duration(at.0.saturating_sub(now).next_multiple_of(1000))) }
+}
+
+fn waiting(visit: &Visit, event: &Event, wait: &Wait) -> Markup {
+    let explanation = match wait.reason {
+        WaitReason::Queued => "It is still in the queue, from which a worker delivers it.",
+        WaitReason::TenantPaused => {
+            "The tenant is paused or disabled, so the event waits until the tenant is resumed."
+        }
+        WaitReason::DestinationPaused => {
+            "The destination is paused, so the event waits until the destination is resumed."
+        }
+        WaitReason::BehindParked => {
+            "An earlier event of its key is parked, and must be retried or skipped first."
+        }
+        WaitReason::BehindEarlier => "An earlier event of its key must be delivered first.",
+        WaitReason::InFlight => "A worker is attempting it now.",
+        WaitReason::Retry => "Its last attempt failed, and it will be retried.",
+        WaitReason::CircuitOpen => {
+            "The destination keeps failing, so its circuit is open. Delivery continues when a probe succeeds."
+        }
+        WaitReason::RateLimited => "The destination is limiting requests with HTTP 429.",
+        WaitReason::Backlog => {
+            "It waits for its turn in the backlog, within the destination's limits on rate and concurrency."
+        }
+        WaitReason::Unknown => "The reason is unknown, because the parking store cannot be read.",
+    };
+    let destination = wait.destination.as_ref();
+    html! {
+        div.notice.warn role="status" {
+            strong {
+                "This event is waiting"
+                @if let Some(name) = destination.filter(|name| !name.ends_with("/(held)")) { " for " bdi { (name) } }
+                "."
+            }
+            " " (explanation)
+            @if let Some(until) = wait.until { " The next attempt is not before " (upcoming(until, visit.now)) "." }
+            @if wait.reason == WaitReason::BehindParked { " " a href=(parked::url(&event.tenant, &event.group)) { "See the parked key" } }
+        }
+    }
+}
+
 fn request(mut request: StoredRequest) -> Markup {
     html! {
         section.card { h2 { "Payload" } (payload::show(&take_body(&mut request))) }
@@ -123,7 +169,10 @@ pub(crate) async fn show(visit: Arc<Visit>) -> Result<Reply> {
     let buttons = event.map(|event| actions(&visit, event, stored.is_some()));
     let body = html! {
         (gaps(&timeline.gaps))
-        @if let Some(event) = event { (facts(&visit, event)) }
+        @if let Some(event) = event {
+            @for wait in &timeline.waiting { (waiting(&visit, event, wait)) }
+            (facts(&visit, event))
+        }
         div.columns {
             section.card { h2 { "Timeline (UTC)" } (entries(&timeline)) }
             div {

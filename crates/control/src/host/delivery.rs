@@ -27,7 +27,11 @@ pub trait DeliveryHost {
     /// Returns a destination's pause and backlog.
     async fn destination_status(&self, name: &str) -> Result<DestinationStatus, DeliveryError>;
 
-    /// Returns the destinations that are paused or have a backlog, without `backlog_since`.
+    /// Returns why an event waits at each of its destinations, according to the parking store alone. A destination at which
+    /// the event itself is parked is omitted.
+    async fn waits(&self, event: &WaitingEvent) -> Result<Vec<Wait>, DeliveryError>;
+
+    /// Returns the destinations that are paused or have a backlog, without `backlog_since` and `next_attempt`.
     async fn backlogs(&self) -> Result<BTreeMap<String, DestinationStatus>, DeliveryError>;
 
     /// Returns the number of a tenant's waiting events by destination, without the parked ones.
@@ -120,6 +124,56 @@ pub struct DestinationStatus {
     pub backlog_events: u64,
     /// The time since which the oldest of them has waited.
     pub backlog_since: Option<Timestamp>,
+    /// The earliest time of the next attempt from the backlog. Missing during a pause, and if an event is due already.
+    pub next_attempt: Option<Timestamp>,
+}
+
+/// An event that has yet to be delivered.
+#[derive(Debug, Clone)]
+pub struct WaitingEvent {
+    /// The tenant's name.
+    pub tenant: String,
+    /// The message group.
+    pub group: String,
+    /// The key that all copies of the event share.
+    pub idempotency_key: String,
+    /// The destinations for which it waits, or `None` if it has not been routed.
+    pub destinations: Vec<Option<String>>,
+}
+
+/// The reason why an event waits for a destination.
+#[derive(Debug, Clone, Serialize, Deserialize, ToSchema)]
+pub struct Wait {
+    /// Missing if the event has not been routed. The events of a paused tenant wait in `TENANT/(held)`.
+    pub destination: Option<String>,
+    /// The reason.
+    pub reason: WaitReason,
+    /// The earliest time of the next attempt for the event's key, if one is scheduled.
+    pub until: Option<Timestamp>,
+}
+
+/// `queued`: the event has not left the queue. `tenant-paused` and `destination-paused`: it waits to be resumed.
+/// `behind-parked` and `behind-earlier`: another event of its key is first. `in-flight`: a worker is attempting it. `retry`:
+/// its last attempt failed. `circuit-open` and `rate-limited`: the destination's latest attempt left its circuit open, or got
+/// 429. `backlog`: it waits for its turn within the destination's limits. `unknown`: the parking store cannot be read.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "kebab-case")]
+#[expect(
+    missing_docs,
+    reason = "OpenAPI shows only the description of the type"
+)]
+pub enum WaitReason {
+    Queued,
+    TenantPaused,
+    DestinationPaused,
+    BehindParked,
+    BehindEarlier,
+    InFlight,
+    Retry,
+    CircuitOpen,
+    RateLimited,
+    Backlog,
+    Unknown,
 }
 
 /// The result of sending a sample event.

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use axum::http::StatusCode;
 use data_encoding::BASE64;
 use hookgate_config::units::{Moment, Period};
-use hookgate_history::{self as history, EventSummary, Filter, HistoryStore, State};
+use hookgate_history::{self as history, EventSummary, Filter, HistoryStore, Order, State};
 use hookgate_message::Message;
 use hookgate_schema::api::Timestamp;
 use serde::{Deserialize, Serialize};
@@ -14,6 +14,7 @@ use utoipa::ToSchema;
 use uuid::Uuid;
 
 use super::scope::{TenantScope, check_terms};
+use crate::host::delivery::Wait;
 use crate::problem::{ApiError, ApiResult, Finding};
 use crate::time::{self, SearchTime};
 
@@ -305,6 +306,9 @@ pub struct Timeline {
     pub request: Option<StoredRequest>,
     /// The deliveries, attempts and changes of state, oldest first.
     pub entries: Vec<TimelineEntry>,
+    /// The current reason for each destination at which the event waits. Missing if it does not wait.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub waiting: Vec<Wait>,
     /// The periods for which the history may be incomplete.
     pub gaps: Vec<Gap>,
 }
@@ -461,8 +465,23 @@ pub(crate) fn timeline(
         entries: (timeline.entries.into_iter())
             .map(|entry| TimelineEntry::new(entry, scope))
             .collect(),
+        waiting: Vec::new(),
         gaps: gaps(&timeline.gaps),
     })
+}
+
+/// Returns the latest events, newest first.
+pub(crate) fn recent(
+    store: &mut HistoryStore,
+    scope: &TenantScope,
+    limit: usize,
+) -> ApiResult<Vec<Event>> {
+    let page = store.search(&whole_scope(scope), Order::NewestFirst, None, limit)?;
+    let visible = scope.visible();
+    let events = page.events.into_iter();
+    Ok(events
+        .map(|event| Event::new(event, visible.as_deref()))
+        .collect())
 }
 
 /// Returns the message of the event to which a delivery belongs, unless its payload is not stored.

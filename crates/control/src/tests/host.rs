@@ -149,6 +149,10 @@ impl DeliveryHost for TestHost {
         })
     }
 
+    async fn waits(&self, _: &WaitingEvent) -> Result<Vec<Wait>, DeliveryError> {
+        Ok(Vec::new())
+    }
+
     async fn backlogs(&self) -> Result<BTreeMap<String, DestinationStatus>, DeliveryError> {
         self.backlog_reads.fetch_add(1, SeqCst);
         let names = [

@@ -1,6 +1,8 @@
 //! Runs the management API's operations on destinations and parked keys. The worker may be another process, with which this
 //! one shares only the parking store.
 
+mod waiting;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::OnceLock;
 
@@ -9,8 +11,9 @@ use data_encoding::BASE64;
 use hookgate_control::{
     DeliveryError, DeliveryHost, DestinationStatus, EventPreview, ParkedAction, ParkedEvent,
     ParkedKey, ParkedPage, ParkedRequest, ParkingRemains, PreviewInput, QueueStatus, RouteCoverage,
-    SkippedItem, TenantConfig, TestResult, Timestamp, Usage,
+    SkippedItem, TenantConfig, TestResult, Timestamp, Usage, Wait, WaitingEvent,
 };
+use hookgate_delivery::clock::wall_ms;
 use hookgate_delivery::event::Event;
 use hookgate_delivery::parking;
 use hookgate_delivery::parking::backlog::settings::BacklogSettings;
@@ -74,6 +77,7 @@ fn destination_status(stored: &StoredDestination) -> DestinationStatus {
         paused_since: stored.paused_since.map(Timestamp),
         backlog_events: stored.events,
         backlog_since: stored.oldest.map(Timestamp),
+        next_attempt: None,
     }
 }
 
@@ -153,8 +157,21 @@ fn parked_key(row: Row, skipped: &[SkippedPart]) -> ParkedKey {
 #[async_trait]
 impl DeliveryHost for TenantHost {
     async fn destination_status(&self, name: &str) -> Result<DestinationStatus, DeliveryError> {
-        let stored = self.parking()?.destination(name).await.map_err(failed)?;
-        Ok(destination_status(&stored))
+        let parking = self.parking()?;
+        let stored = parking.destination(name).await.map_err(failed)?;
+        let mut status = destination_status(&stored);
+        if stored.events > 0 && !status.paused {
+            let store = parking.store();
+            status.next_attempt = waiting::next_attempt(&*store, name, wall_ms()).await;
+        }
+        Ok(status)
+    }
+
+    async fn waits(&self, event: &WaitingEvent) -> Result<Vec<Wait>, DeliveryError> {
+        let store = self.parking()?.store();
+        waiting::waits(&*store, event, wall_ms())
+            .await
+            .map_err(failed)
     }
 
     async fn backlogs(&self) -> Result<BTreeMap<String, DestinationStatus>, DeliveryError> {

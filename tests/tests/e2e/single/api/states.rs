@@ -131,3 +131,31 @@ async fn the_time_of_a_pause_does_not_count_for_max_age() {
     application.mock.recover();
     application.receives(&["acme a1"]).await;
 }
+
+#[tokio::test]
+async fn a_timeline_says_why_its_event_waits() {
+    let application = Application::start().await;
+    let site = site_with("[history]\n");
+    let gateway = site.serve().await;
+    let client = Client::for_gateway(&gateway);
+    client.onboard("acme", &application).await;
+    let waits = async |id: &str, expected: Value| {
+        send(&gateway, "acme", id).await;
+        site.until_found(&format!("--id {id}"), &[id]).await;
+        let path = format!("tenants/acme/deliveries/{id}");
+        until(&format!("{id} has {expected}"), async || {
+            client.get(&path).await["waiting"] == expected
+        })
+        .await;
+    };
+    let at =
+        |destination: &str, reason: &str| json!([{ "destination": destination, "reason": reason }]);
+    application.mock.reject("/acme/orders p1", 422);
+    waits("p1", Value::Null).await;
+    waits("p2", at("acme/app", "behind-parked")).await;
+    let pause = "POST tenants/acme/destinations/app/pause";
+    client.expect(pause, json!({}), 200).await;
+    waits("a1", at("acme/app", "destination-paused")).await;
+    client.set_state("acme", "paused").await;
+    waits("b1", at("acme/(held)", "tenant-paused")).await;
+}

@@ -1,0 +1,134 @@
+//! Adds to a timeline why its event waits, from the parking store's records and the destinations' latest attempts.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use hookgate_history::{Endpoint, Health};
+use tokio::time::timeout;
+
+use super::scoped::Scoped;
+use crate::host::delivery::{Wait, WaitReason, WaitingEvent};
+use crate::operations::events::{Event, EventState, Timeline, TimelineEntry};
+use crate::problem::ApiResult;
+
+/// How long a timeline waits for the parking store.
+const STORE_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Returns the destinations that have yet to get an event, or `None` for an event that has not been routed.
+fn pending(event: &Event, entries: &[TimelineEntry]) -> Vec<Option<String>> {
+    let waiting = event
+        .destinations
+        .iter()
+        .filter(|(_, state)| **state == EventState::Waiting)
+        .map(|(name, _)| name);
+    // A failed attempt sets no state while the event is still in the queue.
+    let attempted = entries
+        .iter()
+        .filter(|entry| entry.kind == "failed" && event.state == Some(EventState::Queued))
+        .filter_map(|entry| entry.destination.as_ref())
+        .filter(|name| !event.destinations.contains_key(*name));
+    let names: BTreeSet<_> = waiting.chain(attempted).collect();
+    if names.is_empty() && matches!(event.state, Some(EventState::Queued | EventState::Waiting)) {
+        return vec![None];
+    }
+    names.into_iter().cloned().map(Some).collect()
+}
+
+/// Returns the destination's condition instead of `reason`, if nothing else holds the event back.
+fn refine(reason: WaitReason, health: &Health) -> WaitReason {
+    let is_next = matches!(
+        reason,
+        WaitReason::Queued | WaitReason::Retry | WaitReason::Backlog
+    );
+    if !is_next || !health.is_failing() {
+        reason
+    } else if health.is_circuit_open {
+        WaitReason::CircuitOpen
+    } else if health.status == 429 {
+        WaitReason::RateLimited
+    } else {
+        reason
+    }
+}
+
+/// Reads the reasons from the parking store. A timeline must be available while that store is not.
+async fn stored(tenant: &Scoped, event: &Event, destinations: Vec<Option<String>>) -> Vec<Wait> {
+    let waiting = WaitingEvent {
+        tenant: event.tenant.clone(),
+        group: event.group.clone(),
+        idempotency_key: event.idempotency_key.clone(),
+        destinations: destinations.clone(),
+    };
+    let reading = tenant.delivery(|host| async move {
+        match timeout(STORE_TIMEOUT, host.waits(&waiting)).await {
+            Ok(waits) => Ok(Some(waits?)),
+            Err(_) => Ok(None),
+        }
+    });
+    if let Ok(Some(waits)) = reading.await {
+        return waits;
+    }
+    let reason = match event.state {
+        Some(EventState::Queued) => WaitReason::Queued,
+        _ => WaitReason::Unknown,
+    };
+    let unexplained = |destination| Wait {
+        destination,
+        reason,
+        until: None,
+    };
+    destinations.into_iter().map(unexplained).collect()
+}
+
+/// Fills in `waiting`. The timeline has only the destinations that the token sees.
+pub(super) async fn explain(tenant: &Scoped, timeline: &mut Timeline) -> ApiResult<()> {
+    let Some(event) = &timeline.event else {
+        return Ok(());
+    };
+    let destinations = pending(event, &timeline.entries);
+    if destinations.is_empty() {
+        return Ok(());
+    }
+    let mut waits = stored(tenant, event, destinations).await;
+    let owner = event.tenant.clone();
+    let latest = tenant.history(move |store, _| {
+        let mut all = store.health(Some(owner.as_str()), Endpoint::Destination)?;
+        all.extend(store.health(None, Endpoint::Destination)?);
+        Ok(all)
+    });
+    for found in latest.await? {
+        for wait in &mut waits {
+            if wait.destination.as_ref() == Some(&found.name) {
+                wait.reason = refine(wait.reason, &found.health);
+            }
+        }
+    }
+    timeline.waiting = waits;
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_failing_destination_explains_only_the_wait_of_an_event_that_is_next() {
+        use WaitReason::{Backlog, CircuitOpen, DestinationPaused, RateLimited, Retry};
+        for (reason, status, is_circuit_open, succeeded_at, expected) in [
+            (Retry, 500, false, 0, Retry),
+            (Retry, 429, false, 0, RateLimited),
+            (Backlog, 503, true, 0, CircuitOpen),
+            (Backlog, 503, true, 2, Backlog),
+            (DestinationPaused, 503, true, 0, DestinationPaused),
+        ] {
+            let health = Health {
+                succeeded_at,
+                failed_at: 1,
+                status,
+                is_circuit_open,
+                ..Health::default()
+            };
+            assert_eq!(refine(reason, &health), expected);
+        }
+    }
+}

@@ -1,0 +1,141 @@
+//! Reads from the backlog's records why an event waits, and when the next attempt is due.
+
+use hookgate_control::{Timestamp, Wait, WaitReason, WaitingEvent};
+use hookgate_delivery::parking::backlog::record::{BacklogId, BacklogState, KeyRecord};
+use hookgate_delivery::parking::backlog::settings::BacklogSettings;
+use hookgate_delivery::parking::backlog::store::BacklogStore;
+use hookgate_delivery::parking::{KeyState, ParkingError};
+use hookgate_history::held_backlog;
+
+fn is_leased(record: &KeyRecord, now: u64) -> bool {
+    record.lease.is_some_and(|lease| lease.until > now)
+}
+
+/// Returns the time for which a key's next attempt is scheduled. Under a lease, `due` may be the end of that lease instead.
+fn scheduled(record: &KeyRecord, now: u64) -> Option<Timestamp> {
+    (record.is_waiting() && !is_leased(record, now) && record.due > now)
+        .then_some(Timestamp(record.due))
+}
+
+/// Returns the time of a destination's next attempt, unless a key is due already or the store fails.
+pub(super) async fn next_attempt(
+    store: &dyn BacklogStore,
+    destination: &str,
+    now: u64,
+) -> Option<Timestamp> {
+    let (_, key) = store.due(destination, 1).await.ok()?.pop()?;
+    let id = BacklogId::new(&key, destination);
+    scheduled(&store.record(&id).await.ok()??, now)
+}
+
+/// Returns why an entry of `record` waits, or `None` if that entry is the parked one. `pause` is the pause that applies.
+fn reason_in(
+    record: &KeyRecord,
+    is_first: bool,
+    pause: Option<WaitReason>,
+    now: u64,
+) -> Option<WaitReason> {
+    if record.state == BacklogState::Parked {
+        (!is_first).then_some(WaitReason::BehindParked)
+    } else if pause.is_some() {
+        pause
+    } else if !is_first {
+        Some(WaitReason::BehindEarlier)
+    } else if is_leased(record, now) {
+        Some(WaitReason::InFlight)
+    } else if record.failure_at(&record.first).is_some() {
+        Some(WaitReason::Retry)
+    } else {
+        Some(WaitReason::Backlog)
+    }
+}
+
+/// Returns why an event waits that is in no backlog.
+async fn reason_outside(
+    store: &dyn BacklogStore,
+    event: &WaitingEvent,
+    pause: Option<WaitReason>,
+) -> Result<WaitReason, ParkingError> {
+    let parked_for_all = store.key_for_all(&event.group).await?;
+    Ok(match parked_for_all.map(|key| key.state) {
+        Some(KeyState::Parked) => WaitReason::BehindParked,
+        Some(KeyState::Retry) => pause.unwrap_or(WaitReason::BehindEarlier),
+        None => pause.unwrap_or(WaitReason::Queued),
+    })
+}
+
+pub(super) async fn waits(
+    store: &dyn BacklogStore,
+    event: &WaitingEvent,
+    now: u64,
+) -> Result<Vec<Wait>, ParkingError> {
+    let settings = BacklogSettings::read(store).await?;
+    let is_paused = |name: &str| settings.pause(name).since.is_some();
+    let records = if settings.is_supported {
+        store.records(&event.group).await?
+    } else {
+        Vec::new()
+    };
+    let mut waits = Vec::new();
+    for destination in &event.destinations {
+        let name = destination.as_deref();
+        // Workers store a tenant's pause as that of its held backlog.
+        let pause = if is_paused(&held_backlog(&event.tenant)) {
+            Some(WaitReason::TenantPaused)
+        } else {
+            name.is_some_and(is_paused)
+                .then_some(WaitReason::DestinationPaused)
+        };
+        let record = records
+            .iter()
+            .find(|record| name == Some(record.id.destination.as_str()));
+        let reason = if let Some(record) = record {
+            let first = store.entries(&record.id, &record.first, 1).await?.pop();
+            let is_first = first
+                .is_some_and(|first| first.entry.event.idempotency_key() == event.idempotency_key);
+            reason_in(record, is_first, pause, now)
+        } else {
+            Some(reason_outside(store, event, pause).await?)
+        };
+        waits.extend(reason.map(|reason| {
+            Wait {
+                destination: destination.clone(),
+                reason,
+                until: record
+                    .filter(|_| pause.is_none())
+                    .and_then(|record| scheduled(record, now)),
+            }
+        }));
+    }
+    Ok(waits)
+}
+
+#[cfg(test)]
+mod tests {
+    use hookgate_delivery::parking::FailureRecord;
+    use hookgate_delivery::parking::backlog::record::LeaseRecord;
+
+    use super::*;
+
+    #[test]
+    fn only_a_waiting_key_without_a_lease_has_a_scheduled_attempt() {
+        let mut record = KeyRecord {
+            due: 20,
+            ..KeyRecord::default()
+        };
+        let read =
+            |record: &KeyRecord, now| (reason_in(record, true, None, now), scheduled(record, now));
+        assert_eq!(read(&record, 30), (Some(WaitReason::Backlog), None));
+        record.failure = Some((String::new(), FailureRecord::default().into()));
+        let retry = (Some(WaitReason::Retry), Some(Timestamp(20)));
+        assert_eq!(read(&record, 10), retry);
+        record.lease = Some(LeaseRecord {
+            worker: 1,
+            token: 1,
+            until: 20,
+        });
+        assert_eq!(read(&record, 10), (Some(WaitReason::InFlight), None));
+        record.state = BacklogState::Parked;
+        assert_eq!(read(&record, 10), (None, None));
+    }
+}
