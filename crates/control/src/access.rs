@@ -123,6 +123,7 @@ fn tenant_rule(method: &str, segments: &[&str]) -> Option<Rule> {
             "POST",
             ["replays" | "parked" | "portal-links"]
             | ["replays", "{replay}", "cancel"]
+            | ["routes" | "destinations", "{name}", "preview"]
             | ["destinations", "{name}", "pause" | "resume" | "test"],
         ) => Rule::Owner,
         ("GET", ["queue"]) => Rule::Viewer,

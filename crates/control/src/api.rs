@@ -24,7 +24,9 @@ pub(crate) mod status;
 mod tenants;
 mod throttle;
 mod token_batches;
+pub(crate) mod trials;
 mod usage;
+mod waiting;
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -69,6 +71,7 @@ fn routes() -> OpenApiRouter<Arc<ApiState>> {
     let all = tenants::routes()
         .merge(queue::routes())
         .merge(objects::routes())
+        .merge(trials::routes())
         .merge(events::routes())
         .merge(replays::routes())
         .merge(destinations::routes())

@@ -42,6 +42,7 @@ mod time;
 
 pub use access::{Actor, Role};
 pub use api::status::Backlog;
+pub use api::trials::{Trial, TriedEvent};
 pub use api::{Api, ApiBody, SignIn, WARNINGS_HEADER, openapi};
 pub use error::{ControlError, ControlLoss};
 pub use follower::{Deletion, Follower};
@@ -50,6 +51,7 @@ pub use hookgate_sql::Location;
 pub use host::delivery::{
     DeliveryError, DeliveryHost, DestinationStatus, ParkedAction, ParkedEvent, ParkedKey,
     ParkedPage, ParkedRequest, ParkingRemains, QueueStatus, RouteCoverage, SkippedItem, TestResult,
+    Wait, WaitReason, WaitingEvent,
 };
 pub use host::plugins::{PluginHost, StagedPlugin};
 pub use host::preview::{

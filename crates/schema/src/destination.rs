@@ -26,7 +26,7 @@ settings! {
         /// The `http` or `https` URL to which events are posted, or a secret reference to it. Redirects are not followed.
         /// Required unless `database`, `merge`, `queue` or `kafka` is set.
         pub url: Option<String>,
-        api(Tenant, String, "The `http` or `https` URL. Required without `queue` or `kafka`. To change it, send the destination's secrets again."),
+        api(Tenant, String, "The `http` or `https` URL. Required without `queue` or `kafka`. To change it, send the destination's secrets again. `secrets` may be kept if only the path or the query changes."),
         /// The name of a database in `[databases]` to which events are delivered, instead of `url`. Default: none.
         pub database: Option<String>,
         /// The URL of an [SQS FIFO queue](../guides/brokers.md) to send to, instead of `url`. Default: none.

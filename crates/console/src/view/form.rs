@@ -16,6 +16,10 @@ pub(crate) struct Form<'a> {
     pub settings: &'a Value,
     /// The fields that were submitted, and the reason why they were rejected.
     pub rejected: Option<(&'a Fields, &'a Problem)>,
+    /// The fields that were submitted only to be tried on recent events.
+    pub tried: Option<&'a Fields>,
+    /// Whether the form has a button for that.
+    pub has_trial: bool,
     pub hidden: Vec<(&'a str, &'a str)>,
     pub button: &'a str,
     /// The page to which "Cancel" leads.
@@ -161,6 +165,8 @@ impl<'a> Form<'a> {
             sections,
             settings: &Value::Null,
             rejected,
+            tried: None,
+            has_trial: false,
             hidden: Vec::new(),
             button,
             back_url: None,
@@ -179,6 +185,7 @@ impl<'a> Form<'a> {
 
     fn control(&self, input: &'a Input, id: String) -> Control<'a> {
         let (submitted, problem) = self.rejected.unzip();
+        let submitted = submitted.or(self.tried);
         let errors = problem.into_iter().flat_map(|problem| &problem.errors);
         Control {
             input,
@@ -242,6 +249,7 @@ impl Render for Form<'_> {
                     }
                     div.actions {
                         button.button.primary { (self.button) }
+                        @if self.has_trial { button.button name="action" value="try" formaction="#trial" { "Try on recent events" } }
                         @if let Some(back) = &self.back_url { a.button href=(back) { "Cancel" } }
                     }
                 }

@@ -14,6 +14,7 @@ use super::extract::{ListQuery, Paging};
 use super::reply;
 use super::scoped::Scoped;
 use super::state::ApiState;
+use super::waiting;
 use crate::host::preview::{EventPreview, PreviewInput};
 use crate::operations::events::{self, EventFilter, RejectedDelivery, StoredMessage, Timeline};
 use crate::operations::scope::check_terms;
@@ -73,7 +74,9 @@ async fn get_timeline(
     Path((_, delivery)): Path<(String, String)>,
 ) -> ApiResult<Response> {
     let timeline = tenant.history(move |store, scope| events::timeline(store, scope, &delivery));
-    Ok(reply::json(StatusCode::OK, &timeline.await?))
+    let mut timeline = timeline.await?;
+    Box::pin(waiting::explain(&tenant, &mut timeline)).await?;
+    Ok(reply::json(StatusCode::OK, &timeline))
 }
 
 /// Returns the queue message of the event to which a delivery belongs. `hookgate listen` builds its requests from it.

@@ -33,6 +33,8 @@ const RULES: &str = "
     get tenants/{tenant}/routes/{name} vo
     put tenants/{tenant}/routes/{name} o
     delete tenants/{tenant}/routes/{name} o
+    post tenants/{tenant}/routes/{name}/preview o
+    post tenants/{tenant}/destinations/{name}/preview o
     get tenants/{tenant}/destinations/{name}/status vo
     post tenants/{tenant}/destinations/{name}/pause o
     post tenants/{tenant}/destinations/{name}/resume o
