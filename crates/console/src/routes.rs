@@ -45,6 +45,7 @@ fn shared_pages() -> Routes {
         .route("/deliveries/{object}", show(event::show))
         .route("/deliveries/{object}/payload", show(event::download))
         .route("/rejections", show(rejections::list))
+        .route("/rejections/{object}", show(rejections::show))
         .route("/destinations", show(destinations::list))
         .route(
             "/destinations/{object}",
@@ -62,7 +63,10 @@ fn tenant_pages() -> Routes {
             "/new-source",
             show(source_form::choose).merge(act(editor::submit::<SourceForm>)),
         )
-        .route("/sources/{object}", show(source::show))
+        .route(
+            "/sources/{object}",
+            show(source::show).merge(act(source::send_test_event)),
+        )
         .route("/sources/{object}/edit", edit::<SourceForm>())
         .route(
             "/sources/{object}/rotate",

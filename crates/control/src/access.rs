@@ -80,15 +80,20 @@ fn rule(method: &Method, route: &str) -> Option<Rule> {
             "GET",
             [
                 "tenants" | "tokens" | "audit" | "encryption-keys" | "plugins" | "events"
-                | "rejections" | "parked" | "activity" | "health" | "backlogs" | "queue",
+                | "rejections" | "parked" | "activity" | "health" | "backlogs" | "queue"
+                | "timelines" | "gaps" | "replays" | "claims",
             ]
+            | ["replays", "{replay}"]
+            | ["parked", "audit"]
             | ["plugins", "{plugin}"]
             | ["destinations", "{destination}", "status"]
             | ["deliveries", "{delivery}"],
         ) => Rule::Viewer,
         (
             "POST",
-            ["tokens"]
+            ["tokens" | "replays" | "parked" | "erasures"]
+            | ["replays", "{replay}", "cancel"]
+            | ["claims", "forget"]
             | ["encryption-keys", "reencrypt"]
             | ["plugins", "{plugin}", "rollback"]
             | ["destinations", "{destination}", "pause" | "resume" | "test"],
@@ -108,7 +113,7 @@ fn tenant_rule(method: &str, segments: &[&str]) -> Option<Rule> {
             | [
                 "limits" | "events" | "rejections" | "replays" | "parked" | "sources"
                 | "destinations" | "routes" | "routing" | "activity" | "health" | "backlogs"
-                | "usage",
+                | "usage" | "timelines" | "gaps",
             ]
             | ["sources" | "destinations" | "routes", "{name}"]
             | ["destinations", "{name}", "status"]
@@ -124,6 +129,7 @@ fn tenant_rule(method: &str, segments: &[&str]) -> Option<Rule> {
             ["replays" | "parked" | "portal-links"]
             | ["replays", "{replay}", "cancel"]
             | ["routes" | "destinations", "{name}", "preview"]
+            | ["sources", "{name}", "test"]
             | ["destinations", "{name}", "pause" | "resume" | "test"],
         ) => Rule::Owner,
         ("GET", ["queue"]) => Rule::Viewer,

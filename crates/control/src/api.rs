@@ -1,7 +1,9 @@
 //! The HTTP interface under `/api/v1`. Handlers only convert requests and responses, and `guard` runs before all of them.
 
 mod backlogs;
+mod claims;
 mod destinations;
+mod erasures;
 mod events;
 mod extract;
 mod former_tenant;
@@ -13,6 +15,7 @@ mod platform;
 mod plugins;
 mod portal;
 mod queue;
+mod rejections;
 mod replays;
 mod reply;
 mod route_change;
@@ -22,6 +25,7 @@ mod sign_in;
 mod state;
 pub(crate) mod status;
 mod tenants;
+mod test_events;
 mod throttle;
 mod token_batches;
 pub(crate) mod trials;
@@ -72,7 +76,11 @@ fn routes() -> OpenApiRouter<Arc<ApiState>> {
         .merge(queue::routes())
         .merge(objects::routes())
         .merge(trials::routes())
+        .merge(test_events::routes())
         .merge(events::routes())
+        .merge(rejections::routes())
+        .merge(erasures::routes())
+        .merge(claims::routes())
         .merge(replays::routes())
         .merge(destinations::routes())
         .merge(parked::routes())

@@ -1,6 +1,7 @@
 //! The interface to the program that validates and runs the tenants.
 
 pub(crate) mod delivery;
+pub(crate) mod ingest;
 pub(crate) mod plugins;
 pub(crate) mod preview;
 pub(crate) mod usage;
@@ -14,6 +15,7 @@ use delivery::DeliveryHost;
 use hookgate_config::problem::Problem;
 use hookgate_schema::QueueAssignment;
 use hookgate_sql::Location;
+use ingest::IngestHost;
 use ipnet::IpNet;
 use plugins::PluginHost;
 use serde::{Deserialize, Serialize};
@@ -90,7 +92,7 @@ pub struct QueueChoices {
 }
 
 /// The program that runs the tenants. Its methods may block.
-pub trait Host: PluginHost + DeliveryHost + Send + Sync + 'static {
+pub trait Host: PluginHost + IngestHost + DeliveryHost + Send + Sync + 'static {
     /// Returns the current settings. A reload replaces the whole value.
     fn settings(&self) -> Arc<ControlSettings>;
 

@@ -53,6 +53,7 @@ pub use host::delivery::{
     ParkedPage, ParkedRequest, ParkingRemains, QueueStatus, RouteCoverage, SkippedItem, TestResult,
     Wait, WaitReason, WaitingEvent,
 };
+pub use host::ingest::{EventClaim, IngestHost, TestDelivery, TestEvent, TestEventError};
 pub use host::plugins::{PluginHost, StagedPlugin};
 pub use host::preview::{
     DestinationPreview, EventPreview, PreviewInput, RequestPreview, RoutePreview,
@@ -70,11 +71,12 @@ pub use model::state::TenantState;
 pub use operations::activity::{Activity, ActivityCounts, Health, LatestResults};
 pub use operations::call::ManagedBy;
 pub use operations::events::{
-    Event, EventFilter, EventMessage, EventState, Gap, RejectedDelivery, StoredMessage,
-    StoredRequest, Timeline, TimelineEntry,
+    Event, EventFilter, EventMessage, EventState, Gap, GapList, StoredMessage, StoredRequest,
+    Timeline, TimelineEntry, TimelineList,
 };
 pub use operations::plugins::Plugin;
 pub use operations::queue::{QueueMove, QueueSettings, TenantQueue};
+pub use operations::rejections::{RejectedDelivery, RejectedRequest};
 pub use operations::replays::{Replay, ReplayFailure, ReplayPreview};
 pub use operations::routing::{RoutingSettings, TenantRouting};
 pub use operations::search::TextScan;

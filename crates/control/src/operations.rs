@@ -12,6 +12,7 @@ pub(crate) mod keys;
 pub(crate) mod objects;
 pub(crate) mod plugins;
 pub(crate) mod queue;
+pub(crate) mod rejections;
 pub(crate) mod replays;
 mod restrictions;
 pub(crate) mod routing;

@@ -130,3 +130,12 @@ pub(crate) fn parameter_list(count: usize) -> String {
         .collect::<Vec<_>>()
         .join(", ")
 }
+
+/// Converts a pattern in which only `*` is special, for `LIKE` with the escape character `!`.
+pub(crate) fn like_pattern(pattern: &str) -> Value {
+    let escaped = pattern
+        .replace('!', "!!")
+        .replace('%', "!%")
+        .replace('_', "!_");
+    escaped.replace('*', "%").as_str().into()
+}

@@ -57,6 +57,6 @@ pub use store::replays::job::{
 };
 pub use store::search::removed::RemovedPeriod;
 pub use store::search::{EventSummary, Filter, MAX_PAGE, Order, Page};
-pub use store::timeline::{Timeline, TimelineEntry};
+pub use store::timeline::{MAX_TIMELINES, Timeline, TimelineEntry};
 pub use store::usage::TenantUsage;
 pub use store_thread::StoreThread;

@@ -73,7 +73,7 @@ pub struct Payload {
     /// The body, exactly as it was queued.
     pub body: Vec<u8>,
     /// The sender's address, which the timeline shows.
-    pub(crate) sender: Option<std::net::IpAddr>,
+    pub sender: Option<std::net::IpAddr>,
 }
 
 fn decompress(frame: &[u8]) -> std::io::Result<Vec<u8>> {

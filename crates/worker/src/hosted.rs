@@ -51,9 +51,10 @@ pub mod commands {
 
     pub use crate::cli::destinations::{list, set_paused, statements};
     pub use crate::cli::migrate::MigrateOptions;
+    pub use crate::cli::parked::credentials::mask as mask_credentials;
     pub use crate::cli::parked::payload::readable;
     pub use crate::cli::parked::{ParkedCommand, ReplayCommand, operator, parse_note};
-    pub use crate::cli::source::WorkerLocator;
+    pub use crate::cli::source::{RemoteParking, WorkerLocator};
     pub use crate::cli::test_destination::test_destination;
     pub use crate::cli::{CommandError, announce_ready};
     pub use crate::config::MigrationTargets;

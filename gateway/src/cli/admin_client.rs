@@ -92,6 +92,15 @@ impl From<hookgate_settings::Problems> for AdminClientError {
 }
 
 impl AdminAddress {
+    /// Returns the address in a configuration.
+    pub(super) fn of_config(config: &Path) -> Self {
+        Self {
+            admin: None,
+            config: config.into(),
+            admin_token: None,
+        }
+    }
+
     /// Returns the path of the configuration, unless `--admin` was given.
     pub(super) fn config(&self) -> Option<&Path> {
         self.admin.is_none().then_some(&*self.config)

@@ -13,7 +13,10 @@ use std::io::Write;
 
 use super::ConfigFile;
 use super::admin_client::{AdminClientError, exit_code};
-pub(super) use client::{ApiClient, ApiOptions};
+pub(super) use client::{
+    ApiAddress, ApiClient, ApiOptions, OptionalApi, encode, parse, with_query,
+};
+pub(super) use print::warnings as print_warnings;
 
 /// A subcommand with the options that locate the API.
 #[derive(Debug, clap::Args)]
@@ -39,6 +42,9 @@ pub(super) trait ApiCommand {
         exit_code(self.call(out, err), err)
     }
 }
+
+/// The error for `--who` in a command that uses the API.
+pub(super) const NO_WHO: &str = "the API records the name of the token, and does not take `--who`\nhint: put the name into `--reason`";
 
 /// Parses a name, which becomes a segment of a path.
 pub(super) fn name(text: &str) -> Result<String, &'static str> {

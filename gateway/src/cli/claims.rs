@@ -1,8 +1,9 @@
 //! `hookgate claims`: shows an event's claim (its deduplication record), or allows the event to be queued again.
 //!
 //! A remote claim store is queried directly, with the user's own credentials. Only the running gateway can open the
-//! embedded store, so that store is queried through the admin listener.
+//! embedded store, so that store is queried through the admin listener. The management API reaches either.
 
+mod remote;
 mod search;
 
 use std::io::{self, Write};
@@ -11,10 +12,9 @@ use std::path::PathBuf;
 use std::time::{Duration, UNIX_EPOCH};
 
 use clap::Subcommand;
-use data_encoding::BASE64URL_NOPAD;
 use hookgate_backend::Backend as _;
-use hookgate_backend::delivery::{EventKey, Name};
-use hookgate_backend::store::claims::{self, ClaimReport, ClaimSearchReport};
+use hookgate_backend::delivery::EventKey;
+use hookgate_backend::store::claims::{self, ClaimReport, ClaimSearchReport, key_of};
 use hookgate_backend::store::{Claim, ClaimState};
 use hookgate_listeners::admin::FORGET_HEADER;
 use hookgate_listeners::client::{self, ClientError};
@@ -29,7 +29,8 @@ use serde::de::DeserializeOwned;
 use serde_json::json;
 use tokio::time::timeout;
 
-use super::admin_client::{exit_code, runtime};
+use super::admin_client::{AdminClientError, exit_code, runtime};
+use super::api::OptionalApi;
 use super::{FAILED, OK, help, report_result};
 
 /// Timeout for opening the claim store, and for each lookup. A scan of a remote store has only the timeouts of its calls.
@@ -72,6 +73,8 @@ struct ClaimOptions {
     /// The configuration that specifies the claim store
     #[arg(long, value_name = "FILE", default_value = "hookgate.toml")]
     config: PathBuf,
+    #[command(flatten)]
+    api: OptionalApi,
     /// Print JSON
     #[arg(long)]
     json: bool,
@@ -90,6 +93,8 @@ enum ClaimsError {
     Open(String),
     #[error(transparent)]
     Client(#[from] ClientError),
+    #[error(transparent)]
+    Api(#[from] AdminClientError),
     #[error("{0}")]
     Store(String),
     #[error(
@@ -144,7 +149,9 @@ pub(super) fn run(command: &ClaimsCommand, out: &mut dyn Write, err: &mut dyn Wr
         ClaimsCommand::Forget(many) => execute(&many.events, &many.options, true, out, err),
     };
     match done {
-        Err(ClaimsError::Config(problems)) => exit_code(Err(problems.into()), err),
+        Err(
+            ClaimsError::Config(problems) | ClaimsError::Api(AdminClientError::Config(problems)),
+        ) => exit_code(Err(problems.into()), err),
         result => report_result(result, err),
     }
 }
@@ -158,11 +165,20 @@ fn execute(
     out: &mut dyn Write,
     err: &mut dyn Write,
 ) -> Result<u8, ClaimsError> {
+    if let Some(api) = options.api.connect(&options.config)? {
+        let find =
+            |event: &str, key: &str, _: &mut dyn Write| remote::find(&api, event, key, forgets);
+        return report_each(
+            events,
+            &keys_of(events)?,
+            (options.json, forgets),
+            find,
+            out,
+            err,
+        );
+    }
     let loaded = hookgate_settings::open(&options.config).map_err(ClaimsError::Config)?;
-    let keys = events
-        .iter()
-        .map(|event| key_of(event).ok_or_else(|| ClaimsError::Event(event.clone())));
-    let keys = keys.collect::<Result<Vec<_>, _>>()?;
+    let keys = keys_of(events)?;
     let runtime = runtime()?;
     let settings = &loaded.settings;
     let secrets = AwsEnvironment::secrets_of(settings, settings.fixed_secrets());
@@ -171,27 +187,48 @@ fn execute(
         return Err(ClaimsError::Config(problems));
     }
     let mut search = ClaimSearch::new(&loaded, events);
-    runtime.block_on(async {
-        let access = with_timeout(Box::pin(ClaimAccess::open(settings, &secrets, token))).await?;
-        let mut code = OK;
-        for (event, key) in events.iter().zip(&keys) {
-            let label = (events.len() > 1).then_some(event.as_str());
-            let found = access.find(event, key, forgets, &mut search, err).await;
-            let printed =
-                found.and_then(|found| print_report(label, options.json, forgets, &found, out));
-            let (Some(label), Err(error)) = (label, &printed) else {
-                printed?;
-                continue;
-            };
-            code = FAILED;
-            writeln!(err, "error: {label}: {error}")?;
-            if !error.concerns_one_event() {
-                writeln!(err, "error: the remaining events were not attempted")?;
-                break;
-            }
+    // The store's connections need the runtime when they are dropped.
+    let _context = runtime.enter();
+    let access = runtime.block_on(with_timeout(Box::pin(ClaimAccess::open(
+        settings, &secrets, token,
+    ))))?;
+    let find = |event: &str, key: &str, err: &mut dyn Write| {
+        runtime.block_on(access.find(event, key, forgets, &mut search, err))
+    };
+    report_each(events, &keys, (options.json, forgets), find, out, err)
+}
+
+fn keys_of(events: &[String]) -> Result<Vec<String>, ClaimsError> {
+    let key = |event: &String| key_of(event).ok_or_else(|| ClaimsError::Event(event.clone()));
+    events.iter().map(key).collect()
+}
+
+/// Calls `find` with each event and its key, and prints the result. Returns the exit code.
+fn report_each(
+    events: &[String],
+    keys: &[String],
+    (is_json, forgets): (bool, bool),
+    mut find: impl FnMut(&str, &str, &mut dyn Write) -> Result<FoundClaim, ClaimsError>,
+    out: &mut dyn Write,
+    err: &mut dyn Write,
+) -> Result<u8, ClaimsError> {
+    let mut code = OK;
+    for (event, key) in events.iter().zip(keys) {
+        let label = (events.len() > 1).then_some(event.as_str());
+        let printed = find(event, key, err)
+            .and_then(|found| print_report(label, is_json, forgets, &found, out));
+        let (Some(label), Err(error)) = (label, &printed) else {
+            printed?;
+            continue;
+        };
+        code = FAILED;
+        writeln!(err, "error: {label}: {error}")?;
+        if !error.concerns_one_event() {
+            writeln!(err, "error: the remaining events were not attempted")?;
+            break;
         }
-        Ok::<_, ClaimsError>(code)
-    })
+    }
+    Ok(code)
 }
 
 async fn with_timeout<T>(
@@ -332,29 +369,6 @@ async fn query_gateway<T: DeserializeOwned>(
     serde_json::from_slice(&body).map_err(|_| refused())
 }
 
-/// Converts `TENANT/SOURCE/ID` to a claim key. A claim key is returned unchanged. Returns `None` for any other text,
-/// which cannot identify a claim.
-fn key_of(event: &str) -> Option<String> {
-    if is_key(event) {
-        return Some(event.to_owned());
-    }
-    claims::parse_event(event).map(|event| event.claim_key().to_owned())
-}
-
-/// Returns whether a text has the form of a claim's key: `TENANT.SOURCE.ID`, or `~` and a digest in base64url.
-fn is_key(text: &str) -> bool {
-    if let Some(digest) = text.strip_prefix('~') {
-        let digest = BASE64URL_NOPAD.decode(digest.as_bytes());
-        return digest.is_ok_and(|digest| digest.len() == 32);
-    }
-    let parts: Vec<_> = text.splitn(3, '.').collect();
-    let [tenant, source, id] = parts[..] else {
-        return false;
-    };
-    let is_plain = |id: &str| id.bytes().all(|b| b.is_ascii_graphic() && b != b'~');
-    Name::new(tenant).is_some() && Name::new(source).is_some() && !id.is_empty() && is_plain(id)
-}
-
 /// Prints the result for one event. `label` names the event if the command was given several.
 fn print_report(
     label: Option<&str>,
@@ -443,42 +457,4 @@ fn format_claim(claim: &Claim) -> String {
         .iter()
         .map(|(name, value)| format!("{name:<14}{value}\n"));
     rows.collect()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn an_event_is_named_as_its_message_is_or_by_its_key() {
-        assert_eq!(key_of("acme/gh/a.b").as_deref(), Some("acme.gh.a.b"));
-        assert_eq!(key_of("acme.gh.a.b").as_deref(), Some("acme.gh.a.b"));
-        let slashed = key_of("acme/gh/a/b");
-        assert_eq!(slashed.as_deref(), Some("acme.gh.a/b"));
-        let digest = "ab".repeat(32);
-        let distinct = key_of(&format!("acme/gh/id~{digest}")).unwrap();
-        assert!(
-            distinct.starts_with('~') && distinct.len() == 44,
-            "{distinct}"
-        );
-        assert_eq!(key_of(&distinct).as_ref(), Some(&distinct));
-        assert_eq!(key_of("acme.gh.a/b").as_deref(), Some("acme.gh.a/b"));
-        let none = [
-            "",
-            "acme",
-            "acme/gh",
-            "acme//id",
-            "Acme/gh/id",
-            "/",
-            "acme.gh",
-            "acme.gh.",
-            ".gh.id",
-            "~",
-            "~short",
-            "acme.gh.id~1",
-        ];
-        for none in none {
-            assert_eq!(key_of(none), None, "{none}");
-        }
-    }
 }

@@ -1,11 +1,15 @@
 //! `hookgate history`: searches, shows, replays, exports and erases past events. The commands open the store
-//! themselves.
+//! themselves, or use the management API.
 //!
 //! Any text printed here may come from an untrusted sender and must be escaped.
 
+mod access;
+mod arguments;
+mod erase;
 mod export;
 mod filter;
 mod progress;
+mod remote;
 mod replay;
 pub(super) mod replays;
 mod search;
@@ -14,18 +18,16 @@ mod show;
 use std::io::{self, Write};
 use std::time::{Duration, UNIX_EPOCH};
 
+use access::History;
 use clap::{Args, Subcommand};
 use hookgate_history::{Filter, Gap, HistoryStore, Timeline};
 use hookgate_message::{Message, escape};
-use hookgate_process::clock::{Clock as _, SystemClock};
 use hookgate_settings::problem::KeyPath;
 use hookgate_settings::{Problem, Problems};
 
 use super::admin_client::{AdminClientError, exit_code, running_history};
+use super::api::OptionalApi;
 use super::{ConfigFile, help};
-
-/// The maximum number of timelines that `show` prints.
-const MAX_TIMELINES: usize = 20;
 
 /// The maximum number of gaps that are printed as text.
 const MAX_GAPS: usize = 5;
@@ -44,6 +46,8 @@ pub enum HistoryCommand {
         id: String,
         #[command(flatten)]
         within: SourceFilter,
+        #[command(flatten)]
+        api: OptionalApi,
         /// Print one JSON object with `timelines` and `total`
         #[arg(long)]
         json: bool,
@@ -55,17 +59,8 @@ pub enum HistoryCommand {
     #[command(after_help = help::HISTORY_EXPORT)]
     Export(Box<filter::EventFilter>),
     /// Erase one event, or everything about a tenant. This does not stop the delivery of any event
-    #[command(after_help = help::HISTORY_ERASE, group = clap::ArgGroup::new("what").required(true).args(["id", "all"]))]
-    Erase {
-        /// The provider's id, the ce-id, or the id of one of the event's deliveries
-        #[arg(value_parser = trimmed)]
-        id: Option<String>,
-        #[command(flatten)]
-        within: SourceFilter,
-        /// Erase all events, duplicates and rejections of the tenant
-        #[arg(long, requires = "tenant", conflicts_with = "source")]
-        all: bool,
-    },
+    #[command(after_help = help::HISTORY_ERASE)]
+    Erase(erase::EraseCommand),
 }
 
 /// The arguments that all subcommands have.
@@ -87,7 +82,7 @@ fn trimmed(text: &str) -> Result<String, &'static str> {
         .ok_or("the value is empty")
 }
 
-fn name(text: &str) -> Result<String, &'static str> {
+pub(super) fn name(text: &str) -> Result<String, &'static str> {
     trimmed(&text.trim().trim_matches('/').to_ascii_lowercase())
 }
 
@@ -100,24 +95,32 @@ impl SourceFilter {
         }
     }
 
-    /// Returns the tenant, if `--tenant` or `--source` names one.
-    fn only_tenant(&self) -> Option<&str> {
-        let of_source = self
-            .source
-            .as_deref()
-            .and_then(|source| Some(source.split_once('/')?.0));
-        self.tenant
-            .as_deref()
-            .or(of_source)
-            .filter(|tenant| !tenant.contains('*'))
-    }
-
-    fn open(&self) -> Result<HistoryStore, AdminClientError> {
-        open(&self.file)
+    fn open(&self, api: &OptionalApi) -> Result<History, AdminClientError> {
+        open(&self.file, api)
     }
 }
 
-fn open(file: &ConfigFile) -> Result<HistoryStore, AdminClientError> {
+/// Returns the tenant, if a filter's tenant or source names one.
+fn only_tenant(filter: &Filter) -> Option<&str> {
+    let of_source = filter
+        .source
+        .as_deref()
+        .and_then(|source| Some(source.split_once('/')?.0));
+    filter
+        .tenant
+        .as_deref()
+        .or(of_source)
+        .filter(|tenant| !tenant.contains('*'))
+}
+
+fn open(file: &ConfigFile, api: &OptionalApi) -> Result<History, AdminClientError> {
+    Ok(match api.connect(&file.config)? {
+        Some(client) => History::Remote(Box::new(remote::RemoteHistory(client))),
+        None => History::Local(Box::new(open_store(file)?)),
+    })
+}
+
+fn open_store(file: &ConfigFile) -> Result<HistoryStore, AdminClientError> {
     let Some(settings) = running_history(&file.config)? else {
         let mut problems = Problems::of(&file.config);
         let problem = Problem::error(KeyPath::new(&["history"]), "the history is off");
@@ -141,27 +144,21 @@ pub(super) fn run(command: &HistoryCommand, out: &mut dyn Write, err: &mut dyn W
         HistoryCommand::Show {
             id,
             within: source_filter,
+            api,
             json,
-        } => show(id, source_filter, *json, out, err),
+        } => source_filter
+            .open(api)
+            .and_then(|mut history| show(&mut history, id, source_filter, *json, out, err)),
         HistoryCommand::Replay(replay) => replay.run(out, err),
         HistoryCommand::Export(events) => export::run(events, out, err),
-        HistoryCommand::Erase {
-            id: Some(id),
-            within: source_filter,
-            ..
-        } => erase_event(id, source_filter, out, err),
-        HistoryCommand::Erase {
-            id: None,
-            within: source_filter,
-            ..
-        } => erase_tenant(source_filter, out, err),
+        HistoryCommand::Erase(erase) => erase.run(out, err),
     };
     exit_code(result, err)
 }
 
 /// Returns the timelines of an id and their total number, or an error if there is none.
 fn find(
-    store: &mut HistoryStore,
+    history: &mut History,
     id: &str,
     source_filter: &SourceFilter,
     err: &mut dyn Write,
@@ -175,13 +172,14 @@ fn find(
             "`--source` takes `*` only in a search\nhint: use `--tenant`, or name one source",
         ));
     }
-    let found = store.timelines(id, &source_filter.filter(), MAX_TIMELINES)?;
+    let found = history.timelines(id, &source_filter.filter())?;
     if !found.0.is_empty() {
         return Ok(found);
     }
-    warn_of_gaps(&store.gaps(0, u64::MAX)?, err)?;
     let filter = source_filter.filter();
-    let hint = match store.removed_period(&filter)? {
+    let (gaps, removed) = history.omissions(&filter)?;
+    warn_of_gaps(&gaps, err)?;
+    let hint = match removed {
         None => "`hookgate history search` lists the recorded events".to_owned(),
         Some(removed) => removed.describe(&filter),
     };
@@ -198,8 +196,8 @@ pub(super) fn stored_message(
     err: &mut dyn Write,
 ) -> Result<(String, Message), AdminClientError> {
     let absent = |message: &str| AdminClientError::Absent(message.into());
-    let mut store = source_filter.open()?;
-    let (timelines, _) = find(&mut store, id, source_filter, err)?;
+    let mut history = History::Local(Box::new(open_store(&source_filter.file)?));
+    let (timelines, _) = find(&mut history, id, source_filter, err)?;
     let mut events = timelines.into_iter().filter_map(|timeline| timeline.event);
     let event = events
         .next()
@@ -209,19 +207,23 @@ pub(super) fn stored_message(
             "several events have this id\nhint: use one of the delivery ids that `hookgate history show` prints",
         ));
     }
-    let message = store.messages(&[event.delivery])?.into_values().next();
+    let message = open_store(&source_filter.file)?
+        .messages(&[event.delivery])?
+        .into_values()
+        .next();
     let missing = "the event's payload is not stored\nhint: check the source's `store_bodies`";
     Ok((event.source, message.ok_or_else(|| absent(missing))?))
 }
 
 fn show(
+    history: &mut History,
     id: &str,
     source_filter: &SourceFilter,
     json: bool,
     out: &mut dyn Write,
     err: &mut dyn Write,
 ) -> Result<(), AdminClientError> {
-    let (timelines, total) = find(&mut source_filter.open()?, id, source_filter, err)?;
+    let (timelines, total) = find(history, id, source_filter, err)?;
     if json {
         let all = serde_json::json!({ "timelines": timelines, "total": total });
         return Ok(write_json(&all, out)?);
@@ -241,49 +243,6 @@ fn show(
         )?;
     }
     Ok(())
-}
-
-fn erase_event(
-    id: &str,
-    source_filter: &SourceFilter,
-    out: &mut dyn Write,
-    err: &mut dyn Write,
-) -> Result<(), AdminClientError> {
-    let mut store = source_filter.open()?;
-    let (timelines, _) = find(&mut store, id, source_filter, err)?;
-    let source = &timelines[0].source;
-    if let Some(other) = timelines.iter().find(|timeline| timeline.source != *source) {
-        let source = escape::line(source);
-        let other = escape::line(&other.source);
-        return Err(AdminClientError::Absent(format!(
-            "both {source} and {other} have an event with this id\nhint: select one with `--source`"
-        )));
-    }
-    let own_source = Filter {
-        source: Some(source.clone()),
-        ..Filter::default()
-    };
-    let erased = store.erase_event(id, &own_source, SystemClock.wall_ms())?;
-    Ok(writeln!(out, "erased {}", count(erased, "event"))?)
-}
-
-fn erase_tenant(
-    source_filter: &SourceFilter,
-    out: &mut dyn Write,
-    err: &mut dyn Write,
-) -> Result<(), AdminClientError> {
-    let tenant = source_filter.tenant.as_deref().unwrap_or_default();
-    let mut line = progress::Progress::new(err);
-    let progress = move |erased| line.show(|| format!("{} erased so far", count(erased, "event")));
-    let erased = source_filter
-        .open()?
-        .erase_tenant(tenant, SystemClock.wall_ms(), progress)?;
-    Ok(writeln!(
-        out,
-        "erased {} of {}, and its duplicates and rejections",
-        count(erased, "event"),
-        escape::line(tenant)
-    )?)
 }
 
 pub(super) fn write_json(value: &impl serde::Serialize, out: &mut dyn Write) -> io::Result<()> {
@@ -320,6 +279,8 @@ fn warn_of_gaps(gaps: &[Gap], err: &mut dyn Write) -> io::Result<()> {
     for gap in latest {
         let description = match gap.lost {
             0 => "the store was unavailable, and records were written late".to_owned(),
+            // A tenant token sees no higher number.
+            1 => "at least 1 record could not be written".to_owned(),
             lost => format!("{} could not be written", count(lost, "record")),
         };
         writeln!(

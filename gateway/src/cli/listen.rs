@@ -7,7 +7,6 @@ mod history;
 mod queue;
 
 use std::io::Write;
-use std::path::Path;
 use std::time::Duration;
 
 use forward::EventForwarder;
@@ -19,7 +18,7 @@ use queue::QueueFollower;
 use serde_json::Value;
 
 use super::admin_client::{AdminAddress, AdminClient, AdminClientError, exit_code, runtime};
-use super::api::ApiOptions;
+use super::api::{ApiAddress, ApiOptions};
 use super::source;
 
 /// Interval between polls of the queue, and between attempts to connect to an application that is not running.
@@ -78,11 +77,7 @@ impl ListenCommand {
     fn follow(&self, out: &mut dyn Write, err: &mut dyn Write) -> Result<(), AdminClientError> {
         let mut forwarder = EventForwarder::new(self, out, err)?;
         let config = self.admin.config().filter(|_| self.after.is_none());
-        // The variable may be set for other commands, so it does not override a configuration.
-        let is_missing = |config: &Path| config == Path::new("hookgate.toml") && !config.exists();
-        if let Some(config) = config.filter(|config| {
-            self.api.is_given() || (self.api.url().is_some() && is_missing(config))
-        }) {
+        if let Some(config) = config.filter(|config| self.api.address.is_requested(config)) {
             return HistoryFollower::new(self.api.connect(config)?, forwarder)?.follow();
         }
         let from = self.admin.resolve()?;
@@ -97,7 +92,7 @@ impl ListenCommand {
                 config.filter(|_| sections.has_history() && loaded.settings.api.is_some())
                 && !has_unconsumed_queue(&from, &loaded.settings)?
             {
-                match self.api.connect_to_own(config) {
+                match ApiAddress::connect_to_own(config) {
                     Ok(api) => return HistoryFollower::new(api, forwarder)?.follow(),
                     Err(error) => forwarder.warn(&format!("the history cannot be read: {error}")),
                 }

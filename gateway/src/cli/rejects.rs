@@ -3,20 +3,22 @@
 //! Any text printed here may come from an untrusted sender and must be escaped.
 
 mod merge;
+mod remote;
 
 use std::fmt::Write as _;
 use std::io::{self, Write};
 use std::time::{Duration, UNIX_EPOCH};
 
 use clap::Subcommand;
+use hookgate_delivery::pattern::matches_pattern;
 use hookgate_history::RejectionFilter;
 use hookgate_message::escape;
-use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::{Value, json};
 use uuid::Uuid;
 
 use super::admin_client::{AdminAddress, AdminClientError, exit_code, runtime};
-use super::{help, table};
+use super::api::{OptionalApi, with_query};
+use super::{help, history, table};
 
 /// The subcommands of `rejects`.
 #[derive(Debug, Subcommand)]
@@ -30,9 +32,9 @@ pub enum RejectsCommand {
         /// The rejections to include
         #[command(flatten)]
         filter: RejectFilter,
-        /// The location of the admin listener
+        /// The location of the gateway
         #[command(flatten)]
-        admin: AdminAddress,
+        admin: RejectLocation,
         /// Print one JSON object with `rejects` (in full) and `total`
         #[arg(long)]
         json: bool,
@@ -42,14 +44,14 @@ pub enum RejectsCommand {
     Show {
         /// The delivery's id, from `list`, the log or the Hookgate-Delivery response header; if omitted, the most
         /// recent rejection
-        #[arg(conflicts_with_all = ["source", "status"], value_parser = delivery_id)]
+        #[arg(conflicts_with_all = ["tenant", "source", "status"], value_parser = delivery_id)]
         delivery: Option<Uuid>,
         /// The rejections to choose from
         #[command(flatten)]
         filter: RejectFilter,
-        /// The location of the admin listener
+        /// The location of the gateway
         #[command(flatten)]
-        admin: AdminAddress,
+        admin: RejectLocation,
         /// Print JSON
         #[arg(long)]
         json: bool,
@@ -61,34 +63,97 @@ fn delivery_id(text: &str) -> Result<Uuid, &'static str> {
     id.map_err(|_| "not a delivery id; `hookgate rejects list` shows the ids")
 }
 
+/// The arguments that locate the gateway's admin listener, or the API.
+#[derive(Debug, clap::Args)]
+#[command(mut_arg("admin", |arg| arg.conflicts_with_all(["api", "token"])))]
+pub struct RejectLocation {
+    #[command(flatten)]
+    admin: AdminAddress,
+    #[command(flatten)]
+    api: OptionalApi,
+}
+
 /// Filter arguments. A rejection must match every argument that is given.
 #[derive(Debug, clap::Args)]
 pub struct RejectFilter {
-    /// Only rejections for this source
-    #[arg(long, value_name = "TENANT/SOURCE")]
+    /// Only rejections for this tenant
+    #[arg(long, value_parser = history::name)]
+    tenant: Option<String>,
+    /// Only rejections for this source; the tenant may be omitted, and `*` matches any text
+    #[arg(long, value_name = "TENANT/SOURCE", value_parser = history::name)]
     source: Option<String>,
     /// Only rejections with this HTTP status; use 404 for unknown sources
     #[arg(long, value_parser = clap::value_parser!(u16).range(400..600))]
     status: Option<u16>,
 }
 
-impl RejectFilter {
-    fn source(&self) -> Option<&str> {
-        Some(self.source.as_ref()?.trim().trim_matches('/'))
+/// Returns a page with up to `limit` of the rejections in the running gateway's memory.
+fn recent(
+    admin: &AdminAddress,
+    filter: &RejectionFilter,
+    limit: usize,
+) -> Result<Value, AdminClientError> {
+    let from = admin.resolve()?;
+    let get = |target: &str| runtime()?.block_on(from.get::<Value>(target));
+    if let Some(id) = filter.delivery {
+        return Ok(json!({ "rejects": [get(&format!("/rejects/{id}"))?] }));
     }
+    let pattern = filter.source_pattern();
+    // The gateway reports a source that it does not serve, but knows no patterns.
+    let parameters = [
+        ("limit", Some(usize::MAX.to_string())),
+        (
+            "source",
+            pattern.clone().filter(|pattern| !pattern.contains('*')),
+        ),
+        ("status", filter.status.map(|status| status.to_string())),
+    ];
+    let page = get(&with_query("/rejects", parameters))?;
+    let patterns = [
+        pattern,
+        filter.tenant.as_ref().map(|tenant| format!("{tenant}/*")),
+    ];
+    let is_match = |reject: &&Value| {
+        let source = reject["source"].as_str().unwrap_or_default();
+        patterns
+            .iter()
+            .flatten()
+            .all(|pattern| matches_pattern(pattern, source))
+    };
+    let all: Vec<_> = items(&page["rejects"]).filter(is_match).collect();
+    Ok(json!({ "rejects": all[..limit.min(all.len())], "total": all.len() }))
+}
 
-    /// Returns the path and query that request up to `limit` matching rejections from the admin listener.
-    fn target(&self, limit: usize) -> String {
-        let mut target = format!("/rejects?limit={limit}");
-        if let Some(source) = self.source() {
-            let source = utf8_percent_encode(source, NON_ALPHANUMERIC);
-            let _ = write!(target, "&source={source}");
-        }
-        if let Some(status) = self.status {
-            let _ = write!(target, "&status={status}");
-        }
-        target
+/// Returns a page with the newest `limit` matching rejections, and their total number.
+fn find(
+    RejectLocation { admin, api }: &RejectLocation,
+    filter: &RejectionFilter,
+    limit: usize,
+    err: &mut dyn Write,
+) -> Result<Value, AdminClientError> {
+    if let Some(api) = admin
+        .config()
+        .map(|config| api.connect(config))
+        .transpose()?
+        .flatten()
+    {
+        return remote::find(&api, filter, limit);
     }
+    let history = match admin.history() {
+        // Without the history's secrets, the gateway can still be asked. That reports any other error in the file.
+        Err(error) if admin.resolve().is_ok() => writeln!(
+            err,
+            "warning: only the running gateway's rejections are shown\n{error}"
+        )
+        .map(|()| None)?,
+        history => history?,
+    };
+    let Some(history) = history else {
+        return recent(admin, filter, limit);
+    };
+    let recent =
+        recent(admin, filter, usize::MAX).map(|page| items(&page["rejects"]).cloned().collect());
+    merge::with_history(recent, (&history.location, filter), limit, err)
 }
 
 /// Runs a `rejects` subcommand and returns its exit code.
@@ -117,37 +182,13 @@ fn print(
         RejectsCommand::List { limit, .. } => (*limit, None),
         RejectsCommand::Show { delivery, .. } => (1, *delivery),
     };
-    let get = |limit| -> Result<Value, AdminClientError> {
-        let from = admin.resolve()?;
-        let runtime = runtime()?;
-        match delivery {
-            Some(id) => Ok(
-                json!({ "rejects": [runtime.block_on(from.get::<Value>(&format!("/rejects/{id}")))?] }),
-            ),
-            None => runtime.block_on(from.get(&filter.target(limit))),
-        }
+    let filter = RejectionFilter {
+        delivery,
+        tenant: filter.tenant.clone(),
+        source: filter.source.clone(),
+        status: filter.status,
     };
-    let history = match admin.history() {
-        // Without the history's secrets, the gateway can still be asked. That reports any other error in the file.
-        Err(error) if admin.resolve().is_ok() => writeln!(
-            err,
-            "warning: only the running gateway's rejections are shown\n{error}"
-        )
-        .map(|()| None)?,
-        history => history?,
-    };
-    let mut found = match history {
-        None => get(limit)?,
-        Some(history) => {
-            let recent = get(usize::MAX).map(|page| items(&page["rejects"]).cloned().collect());
-            let stored = RejectionFilter {
-                delivery,
-                source: filter.source().map(str::to_owned),
-                status: filter.status,
-            };
-            merge::with_history(recent, (&history.location, &stored), limit, err)?
-        }
-    };
+    let mut found = find(admin, &filter, limit, err)?;
     if let RejectsCommand::Show { .. } = command {
         let newest = found["rejects"].get(0).cloned();
         found = newest.ok_or_else(|| {

@@ -2,21 +2,27 @@
 //! gateway.
 //!
 //! No signing code per scheme is needed, because the command signs whatever the plugin passes to the host for
-//! verification. The command reads the gateway's configuration and needs access to the source's secrets. Like the
-//! gateway, it never prints them.
+//! verification. The command reads the gateway's configuration and needs access to the source's secrets, unless the
+//! management API signs the sample. Like the gateway, it never prints them.
 
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::Bytes;
+use data_encoding::BASE64;
+use hookgate_control::TestDelivery;
 use hookgate_listeners::client::{self, ClientError};
 use hookgate_message::escape;
 use hookgate_net::client::endpoint::{BufferedResponse, Endpoint};
 use hookgate_plugin_host::sample::{self, SampleError, SampleRequest, SampleValues};
 use hookgate_process::clock::{Clock, SystemClock};
+use http::{Method, StatusCode};
+use serde_json::json;
 
-use super::admin_client::runtime;
+use super::admin_client::{AdminClientError, runtime};
+use super::api::{ApiClient, ObjectName, OptionalApi, encode, parse};
+use super::history::write_json;
 use super::source::{self, ConfiguredSources, SourceError};
 use super::{ConfigFile, FAILED, OK, report_result};
 
@@ -31,8 +37,13 @@ pub struct SendCommand {
     config: ConfigFile,
     /// The gateway's address, as http://HOST:PORT or https://HOST:PORT [default: the listen address in the
     /// configuration]
-    #[arg(long, value_name = "URL")]
+    #[arg(long, value_name = "URL", conflicts_with_all = ["api", "token"])]
     to: Option<String>,
+    #[command(flatten)]
+    api: OptionalApi,
+    /// Print one JSON object with `deliveries`
+    #[arg(long)]
+    json: bool,
     /// The event id, shared by all deliveries if --count is given [default: a new id for each delivery]
     #[arg(long)]
     id: Option<String>,
@@ -65,6 +76,8 @@ enum SendError {
     Body { path: PathBuf, reason: io::Error },
     #[error(transparent)]
     Client(#[from] ClientError),
+    #[error(transparent)]
+    Api(#[from] AdminClientError),
     #[error("cannot write the output: {0}")]
     Output(#[from] io::Error),
 }
@@ -77,6 +90,86 @@ pub(super) fn run(send: &SendCommand, out: &mut dyn Write, err: &mut dyn Write) 
 
 impl SendCommand {
     fn run(&self, out: &mut dyn Write) -> Result<bool, SendError> {
+        let body = self.body.as_deref().map(read).transpose()?;
+        let api = self
+            .to
+            .is_none()
+            .then(|| self.api.connect(&self.config.config));
+        match api.transpose()?.flatten() {
+            Some(api) => self.send_through_api(&api, body.as_deref(), out),
+            None => self.send_directly(body.as_ref(), out),
+        }
+    }
+
+    /// Calls `send` once for each delivery, and prints the results. `gateway` precedes each request's path.
+    fn repeat(
+        &self,
+        gateway: &str,
+        out: &mut dyn Write,
+        mut send: impl FnMut() -> Result<TestDelivery, SendError>,
+    ) -> Result<bool, SendError> {
+        let mut deliveries = Vec::new();
+        let mut are_accepted = true;
+        for _ in 0..self.count {
+            let delivery = send()?;
+            are_accepted &= (200..300).contains(&delivery.status);
+            if self.json {
+                deliveries.push(delivery);
+            } else {
+                writeln!(
+                    out,
+                    "{}",
+                    escape::line(&format!("{} {gateway}{}", delivery.method, delivery.target))
+                )?;
+                print_response(&delivery, out)?;
+            }
+        }
+        if self.json {
+            write_json(&json!({ "deliveries": deliveries }), out)?;
+        }
+        Ok(are_accepted)
+    }
+
+    /// Returns the API's path for the source, which a tenant with one source need not name.
+    fn source_path(&self, api: &ApiClient) -> Result<String, SendError> {
+        let required = || {
+            SourceError::SourceRequired("`hookgate sources list TENANT` prints the names".into())
+        };
+        if let Some(name) = &self.source {
+            return Ok(name
+                .parse::<ObjectName>()
+                .map_err(|_| required())?
+                .path("sources"));
+        }
+        let sources = api.scoped(Some(api.own_tenant()?.ok_or_else(required)?), "sources")?;
+        match api.get(&sources)?["items"].as_array().map(Vec::as_slice) {
+            Some([only]) => Ok(format!(
+                "{sources}/{}",
+                encode(only["name"].as_str().unwrap_or_default())
+            )),
+            _ => Err(required().into()),
+        }
+    }
+
+    fn send_through_api(
+        &self,
+        api: &ApiClient,
+        body: Option<&[u8]>,
+        out: &mut dyn Write,
+    ) -> Result<bool, SendError> {
+        let path = format!("{}/test", self.source_path(api)?);
+        let headers: Vec<_> = self
+            .headers
+            .iter()
+            .map(|(name, value)| format!("{name}: {value}"))
+            .collect();
+        let request = json!({ "id": self.id, "headers": headers, "body_base64": body.map(|body| BASE64.encode(body)) });
+        self.repeat("", out, || {
+            Ok(parse(api.call(Method::POST, &path, &request)?)?)
+        })
+    }
+
+    fn send_directly(&self, body: Option<&Bytes>, out: &mut dyn Write) -> Result<bool, SendError> {
         let mut loaded =
             hookgate_settings::open(&self.config.config).map_err(SourceError::Config)?;
         let name = source::resolve_name(self.source.as_deref(), &loaded)?;
@@ -86,20 +179,16 @@ impl SendCommand {
         let sources = ConfiguredSources::new(&loaded)?;
         let source = sources.get(&name)?;
         let to = source::gateway(self.to.as_deref(), &loaded.settings)?;
-        let body = self.body.as_deref().map(read).transpose()?;
         let runtime = runtime()?;
-        let mut good = true;
-        for _ in 0..self.count {
-            let draft = self.draft(&name, body.clone());
+        self.repeat(&to.to_string(), out, || {
+            let draft = self.draft(&name, body.cloned());
             let request = sample::sign(&source.plugin, &source.setup, &draft)?;
-            let method = &request.method;
-            let path = request.shown_target();
-            writeln!(out, "{method} {to}{path}")?;
-            let reply = runtime.block_on(post(&to, request))?;
-            show(&reply, out)?;
-            good &= reply.status.is_success();
-        }
-        Ok(good)
+            Ok(TestDelivery {
+                method: request.method.to_string(),
+                target: request.shown_target(),
+                ..summary(&runtime.block_on(post(&to, request))?)
+            })
+        })
     }
 
     fn draft(&self, source: &str, body: Option<Bytes>) -> SampleValues {
@@ -136,19 +225,39 @@ pub(super) async fn post(
     client::deliver(to, &method, &target, &headers, body).await
 }
 
+/// Returns the parts of a delivery that its response has.
+fn summary(reply: &BufferedResponse) -> TestDelivery {
+    let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
+    let delivery = reply.headers.get("hookgate-delivery");
+    TestDelivery {
+        delivery: delivery.map(|id| text(id.as_bytes())).unwrap_or_default(),
+        status: reply.status.as_u16(),
+        headers: (reply.headers.iter())
+            .map(|(name, value)| format!("{name}: {}", text(value.as_bytes())))
+            .collect(),
+        body: text(&reply.body),
+        ..TestDelivery::default()
+    }
+}
+
 /// Prints the response's status, its `hookgate-*` and `retry-after` headers, and its body.
 pub(super) fn show(reply: &BufferedResponse, out: &mut dyn Write) -> io::Result<()> {
-    writeln!(out, "{}", reply.status)?;
-    let is_shown = |name: &str| name.starts_with("hookgate-") || name == "retry-after";
-    for (name, value) in &reply.headers {
-        if is_shown(name.as_str()) {
-            writeln!(out, "{name}: {}", String::from_utf8_lossy(value.as_bytes()))?;
+    print_response(&summary(reply), out)
+}
+
+fn print_response(delivery: &TestDelivery, out: &mut dyn Write) -> io::Result<()> {
+    match StatusCode::from_u16(delivery.status) {
+        Ok(status) => writeln!(out, "{status}")?,
+        Err(_) => writeln!(out, "{}", delivery.status)?,
+    }
+    for header in &delivery.headers {
+        if header.starts_with("hookgate-") || header.starts_with("retry-after:") {
+            writeln!(out, "{}", escape::line(header))?;
         }
     }
-    if !reply.body.is_empty() {
+    if !delivery.body.is_empty() {
         // Escape the body, because the response to a handshake echoes text from the request.
-        let body = String::from_utf8_lossy(&reply.body);
-        writeln!(out, "{}", escape::lines(body.trim_end()))?;
+        writeln!(out, "{}", escape::lines(delivery.body.trim_end()))?;
     }
     Ok(())
 }

@@ -1,15 +1,21 @@
 //! `hookgate status`: prints the sources, the queue, the destinations and the parked keys on one screen.
 
+mod fleet;
+
 use std::cmp::Reverse;
 use std::io::{self, Write};
+use std::path::Path;
 use std::time::Duration;
 
+use fleet::FleetStatus;
 use hookgate_ingest::spill::SpillStatus;
 use hookgate_listeners::admin::status::{QueueStatus, SourceStatus, StatusReport};
 use hookgate_message::escape;
 use hookgate_worker::hosted::{DestinationStatus, WorkerStatus};
 
 use super::admin_client::{AdminAddress, AdminClientError, exit_code, runtime};
+use super::api::{self, ApiOptions, OptionalApi};
+use super::history::write_json;
 use super::table;
 
 /// The maximum number of rows in each table.
@@ -20,7 +26,16 @@ const MAX_ERROR: usize = 120;
 
 /// The arguments of `status`.
 #[derive(Debug, clap::Args)]
+#[command(mut_arg("admin", |arg| arg.conflicts_with_all(["api", "token", "fleet", "tenant"])))]
 pub struct StatusCommand {
+    /// Show all processes together, through the management API; --api and --token imply this
+    #[arg(long)]
+    fleet: bool,
+    /// Like --fleet, for one tenant
+    #[arg(long, value_parser = api::name)]
+    tenant: Option<String>,
+    #[command(flatten)]
+    api: OptionalApi,
     #[command(flatten)]
     admin: AdminAddress,
     /// Print one JSON object, with all sources and destinations
@@ -30,6 +45,18 @@ pub struct StatusCommand {
 
 pub(super) fn run(command: &StatusCommand, out: &mut dyn Write, err: &mut dyn Write) -> u8 {
     let mut show = || -> Result<(), AdminClientError> {
+        let api = &command.api.address;
+        let is_fleet =
+            |config: &&Path| command.fleet || command.tenant.is_some() || api.is_requested(config);
+        if let Some(config) = command.admin.config().filter(is_fleet) {
+            let tenant = command.tenant.as_deref().map(str::to_ascii_lowercase);
+            let status = FleetStatus::read(&api.connect(config)?, tenant.as_deref())?;
+            return Ok(if command.json {
+                write_json(&status, out)
+            } else {
+                status.print(out)
+            }?);
+        }
         let report: StatusReport =
             runtime()?.block_on(command.admin.resolve_despite_errors()?.get("/status"))?;
         Ok(if command.json {
@@ -40,6 +67,31 @@ pub(super) fn run(command: &StatusCommand, out: &mut dyn Write, err: &mut dyn Wr
     };
     let result = show();
     exit_code(result, err)
+}
+
+/// Prints the destinations of `status`: those of the fleet, or as JSON those of the worker on this machine.
+pub(super) fn destinations(
+    options: &ApiOptions,
+    config: &Path,
+    out: &mut dyn Write,
+) -> Result<(), AdminClientError> {
+    let list = if options.address.is_requested(config) {
+        let status = FleetStatus::read_destinations(&options.connect(config)?)?;
+        if !options.is_json() {
+            return Ok(status.print_all_destinations(out)?);
+        }
+        serde_json::json!(status.destinations)
+    } else {
+        let admin = AdminAddress::of_config(config).resolve_despite_errors()?;
+        let report: StatusReport = runtime()?.block_on(admin.get("/status"))?;
+        let no_worker = || {
+            AdminClientError::other(
+                "this process runs no worker\nhint: ask the management API with `--api`",
+            )
+        };
+        serde_json::json!(report.worker.ok_or_else(no_worker)?.destinations)
+    };
+    Ok(write_json(&serde_json::json!({ "items": list }), out)?)
 }
 
 fn print(report: StatusReport, out: &mut dyn Write) -> io::Result<()> {
@@ -164,15 +216,25 @@ fn print_worker(
         destinations.iter().map(row),
         out,
     )?;
+    print_parked((parked.keys, parked.events), parked.oldest_seconds, "", out)
+}
+
+/// `qualifier` precedes the number of keys.
+fn print_parked(
+    counts: (u64, u64),
+    oldest_seconds: u64,
+    qualifier: &str,
+    out: &mut dyn Write,
+) -> io::Result<()> {
     let plural = |count: u64| if count == 1 { "" } else { "s" };
-    match (parked.keys, parked.events) {
+    match counts {
         (0, _) => writeln!(out, "\nParked:  nothing"),
         (keys, events) => writeln!(
             out,
-            "\nParked:  {keys} key{} with {events} event{}, the oldest for {} (see `hookgate parked list`)",
+            "\nParked:  {qualifier}{keys} key{} with {events} event{}, the oldest for {} (see `hookgate parked list`)",
             plural(keys),
             plural(events),
-            age(parked.oldest_seconds)
+            age(oldest_seconds)
         ),
     }
 }

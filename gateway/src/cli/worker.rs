@@ -1,7 +1,10 @@
 //! `hookgate parked`, `hookgate destinations` and `hookgate migrate`: the worker's commands, for `hookgate.toml`.
 
+mod remote_parking;
+
 use std::io::Write;
 use std::path::Path;
+use std::sync::Arc;
 
 use clap::{Args, Subcommand};
 use hookgate_history::HistorySettings;
@@ -11,22 +14,33 @@ use hookgate_service::stores::StorePair;
 use hookgate_settings::aws_environment::AwsEnvironment;
 use hookgate_settings::{LoadedConfig, Problem, Problems};
 use hookgate_worker::hosted::commands;
-use hookgate_worker::hosted::commands::{CommandError, WorkerLocator};
+use hookgate_worker::hosted::commands::{CommandError, RemoteParking, WorkerLocator};
 use hookgate_worker::hosted::{AdminEndpoint, WorkerPlan};
+use remote_parking::ApiParking;
 
 use super::admin_client::{self, running_config, running_history};
 use super::api::objects::{DESTINATIONS, ObjectCommand};
-use super::api::{self, ApiCommand as _, ApiOptions};
-use super::{CONFIG, ConfigFile, FAILED, OK};
+use super::api::{self, ApiCommand as _, ApiOptions, OptionalApi};
+use super::{CONFIG, ConfigFile, FAILED, OK, status};
 
 /// The subcommands of `parked`.
 #[derive(Debug, Subcommand)]
 pub enum ParkedCommand {
     /// The subcommands that `hookgate-worker parked` has too
     #[command(flatten)]
-    Shared(commands::ParkedCommand<ConfigFile>),
-    /// Redeliver parked events, in order within each key, and wait for the result
-    Replay(commands::ReplayCommand<ConfigFile>),
+    Shared(commands::ParkedCommand<ParkingLocation>),
+    /// The former name of `retry --wait`
+    #[command(hide = true)]
+    Replay(commands::ReplayCommand<ParkingLocation>),
+}
+
+/// The arguments that locate the parking store.
+#[derive(Debug, Args)]
+pub struct ParkingLocation {
+    #[command(flatten)]
+    file: ConfigFile,
+    #[command(flatten)]
+    api: OptionalApi,
 }
 
 /// The subcommands of `destinations`.
@@ -206,6 +220,32 @@ impl WorkerLocator for ConfigFile {
     }
 }
 
+impl WorkerLocator for ParkingLocation {
+    fn remote_parking(&self) -> Result<Option<Arc<dyn RemoteParking>>, CommandError> {
+        let client = self
+            .api
+            .connect(&self.file.config)
+            .map_err(remote_parking::command_error)?;
+        Ok(client.map(|client| Arc::new(ApiParking(client)) as _))
+    }
+
+    fn parking(&self) -> Result<(ParkingSettings, Option<Proxy>), CommandError> {
+        self.file.parking()
+    }
+
+    fn history(&self) -> Result<Option<HistorySettings>, CommandError> {
+        self.file.history()
+    }
+
+    fn destination_names(&self) -> Option<Vec<String>> {
+        self.file.destination_names()
+    }
+
+    fn endpoint(&self, with_token: bool) -> Result<AdminEndpoint, CommandError> {
+        self.file.endpoint(with_token)
+    }
+}
+
 /// Prints the error, if any, and returns the exit code.
 fn exit_code(result: Result<(), CommandError>, err: &mut dyn Write) -> u8 {
     let Err((code, message)) = result else {
@@ -230,12 +270,17 @@ pub(super) fn destinations(
 ) -> u8 {
     let (action, DestinationAction { named, options }) = match command {
         DestinationsCommand::List {
-            tenant,
+            tenant: Some(tenant),
             options,
             file,
-        } if tenant.is_some() || options.is_explicit() => {
-            let listed = api::destinations::list(tenant.as_deref(), options, &file.config, out);
+        } => {
+            let listed = api::destinations::list(tenant, options, &file.config, out);
             return admin_client::exit_code(listed, err);
+        }
+        DestinationsCommand::List { options, file, .. }
+            if options.is_json() || options.address.is_requested(&file.config) =>
+        {
+            return admin_client::exit_code(status::destinations(options, &file.config, out), err);
         }
         DestinationsCommand::List { file, .. } => return exit_code(commands::list(file, out), err),
         DestinationsCommand::Object(command) => return (command, DESTINATIONS).run(out, err),
@@ -251,7 +296,7 @@ pub(super) fn destinations(
         DestinationsCommand::Test(arguments) => ("test", arguments),
     };
     let NamedDestination { name, file } = named;
-    if !api::destinations::is_requested(name, options) {
+    if !api::destinations::is_requested(name, options, &file.config) {
         // A worker on this machine knows the API's destinations too, and needs no token of the API.
         let result = match command {
             DestinationsCommand::Test(_) => file

@@ -1,5 +1,6 @@
 //! Operator actions on a claim: inspecting it, and forgetting it so that its event can be sent again.
 
+use data_encoding::BASE64URL_NOPAD;
 use serde::{Deserialize, Serialize};
 
 use super::{Claim, ClaimState, ClaimStore, ReopenRequest, StoreError};
@@ -17,6 +18,29 @@ pub fn parse_event(text: &str) -> Option<EventKey> {
         Name::new(source)?,
         identity_of(id)?,
     ))
+}
+
+/// Converts `TENANT/SOURCE/ID` to a claim key. A claim key is returned unchanged. Returns `None` for any other text,
+/// which cannot identify a claim.
+pub fn key_of(event: &str) -> Option<String> {
+    if is_key(event) {
+        return Some(event.to_owned());
+    }
+    parse_event(event).map(|event| event.claim_key().to_owned())
+}
+
+/// Returns whether a text has the form of a claim's key: `TENANT.SOURCE.ID`, or `~` and a digest in base64url.
+fn is_key(text: &str) -> bool {
+    if let Some(digest) = text.strip_prefix('~') {
+        let digest = BASE64URL_NOPAD.decode(digest.as_bytes());
+        return digest.is_ok_and(|digest| digest.len() == 32);
+    }
+    let parts: Vec<_> = text.splitn(3, '.').collect();
+    let [tenant, source, id] = parts[..] else {
+        return false;
+    };
+    let is_plain = |id: &str| id.bytes().all(|b| b.is_ascii_graphic() && b != b'~');
+    Name::new(tenant).is_some() && Name::new(source).is_some() && !id.is_empty() && is_plain(id)
 }
 
 /// The result of a search by a provider's id, as reported to an operator.
@@ -60,4 +84,42 @@ pub async fn inspect(
         claim: store.get_claim(key).await?,
         forgotten,
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_event_is_named_by_its_source_and_id_or_by_its_key() {
+        assert_eq!(key_of("acme/gh/a.b").as_deref(), Some("acme.gh.a.b"));
+        assert_eq!(key_of("acme.gh.a.b").as_deref(), Some("acme.gh.a.b"));
+        let slashed = key_of("acme/gh/a/b");
+        assert_eq!(slashed.as_deref(), Some("acme.gh.a/b"));
+        let digest = "ab".repeat(32);
+        let distinct = key_of(&format!("acme/gh/id~{digest}")).unwrap();
+        assert!(
+            distinct.starts_with('~') && distinct.len() == 44,
+            "{distinct}"
+        );
+        assert_eq!(key_of(&distinct).as_ref(), Some(&distinct));
+        assert_eq!(key_of("acme.gh.a/b").as_deref(), Some("acme.gh.a/b"));
+        let none = [
+            "",
+            "acme",
+            "acme/gh",
+            "acme//id",
+            "Acme/gh/id",
+            "/",
+            "acme.gh",
+            "acme.gh.",
+            ".gh.id",
+            "~",
+            "~short",
+            "acme.gh.id~1",
+        ];
+        for none in none {
+            assert_eq!(key_of(none), None, "{none}");
+        }
+    }
 }

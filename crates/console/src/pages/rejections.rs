@@ -1,17 +1,17 @@
-//! Lists rejected deliveries with their causes.
+//! Lists rejected deliveries with their causes, and shows the request of one.
 
 use std::sync::Arc;
 
-use hookgate_control::RejectedDelivery;
+use hookgate_control::{RejectedDelivery, RejectedRequest};
 use maud::{Markup, html};
 
 use super::page_of;
-use crate::client::Result;
+use crate::client::{Problem, Result};
 use crate::model::List;
 use crate::view::components::{empty, field, pager, table};
 use crate::view::format::{sentence, time};
 use crate::view::layout::{Page, Reply};
-use crate::visit::Visit;
+use crate::visit::{Visit, segment, with_query};
 
 /// The fields of a diagnosis, with their labels.
 const FINDINGS: [(&str, &str); 5] = [
@@ -52,19 +52,30 @@ fn advice(rejection: &RejectedDelivery) -> &'static str {
     }
 }
 
+fn cause(rejection: &RejectedDelivery) -> &str {
+    rejection.reason.as_deref().unwrap_or(&rejection.kind)
+}
+
+fn diagnosis(rejection: &RejectedDelivery) -> Markup {
+    html! {
+        p.hint { @match &rejection.hint {
+            Some(hint) => bdi { (sentence(&format!("the signature would match {hint}"))) },
+            None => (advice(rejection)),
+        } }
+        @if let Some(sender) = &rejection.sender { p.muted { "Sender: " (sender) } }
+        @for (name, label) in FINDINGS {
+            @if let Some(finding) = rejection.diagnosis.get(name) { p.muted { (label) ": " bdi { (finding) } } }
+        }
+    }
+}
+
 fn row(visit: &Visit, rejection: &RejectedDelivery) -> Markup {
+    let url = visit.link(&format!("/rejections/{}", segment(&rejection.delivery)));
     html! {
         tr {
             td.wide {
-                strong { bdi { (rejection.reason.as_deref().unwrap_or(&rejection.kind)) } }
-                p.hint { @match &rejection.hint {
-                    Some(hint) => bdi { (sentence(&format!("the signature would match {hint}"))) },
-                    None => (advice(rejection)),
-                } }
-                @if let Some(sender) = &rejection.sender { p.muted { "Sender: " (sender) } }
-                @for (name, label) in FINDINGS {
-                    @if let Some(finding) = rejection.diagnosis.get(name) { p.muted { (label) ": " bdi { (finding) } } }
-                }
+                a href=(url) { strong { bdi { (cause(rejection)) } } }
+                (diagnosis(rejection))
             }
             td data-label="Response" { span.badge.bad { (rejection.status) " " (rejection.kind) } }
             td data-label="Source" {
@@ -103,4 +114,58 @@ pub(crate) async fn list(visit: Arc<Visit>) -> Result<Reply> {
         p.muted { "During a flood only a sample is kept. The overview counts all rejections." }
     };
     Page::new("Rejections", body).into()
+}
+
+fn request(request: &RejectedRequest) -> Markup {
+    let headers = html! {
+        @for (name, value) in &request.headers {
+            tr { td.mono { bdi { (name) } } td.wide.mono { bdi { (value) } } }
+        }
+    };
+    html! {
+        dl.card.facts {
+            div.whole { dt { "Method and path" } dd.mono { bdi { (request.method) " " (request.path) } } }
+            div.whole { dt { "Body" } dd { @match request.body_bytes {
+                Some(bytes) => { (bytes) " bytes, which are not kept" },
+                None => "Not read, and its size was not declared",
+            } } }
+            @if let Some(digest) = &request.body_sha256 { div.whole { dt { "SHA-256 of the body" } dd.mono { (digest) } } }
+        }
+        div.card.flush { (table(&["Header", "Value, without credentials"], headers)) }
+        @if request.headers_left_out > 0 { p.muted { (request.headers_left_out) " more headers are not kept." } }
+    }
+}
+
+pub(crate) async fn show(visit: Arc<Visit>) -> Result<Reply> {
+    let mut found: List<RejectedDelivery> = visit
+        .get(&with_query("/rejections", &[("delivery", &visit.object)]))
+        .await?;
+    let rejection = found
+        .items
+        .pop()
+        .ok_or_else(|| Problem::not_found("rejection"))?;
+    let body = html! {
+        div.columns {
+            section.card {
+                h2 { bdi { (sentence(cause(&rejection))) } }
+                (diagnosis(&rejection))
+                @if !rejection.is_diagnosed { p.muted { "Too many rejections of this kind arrived to diagnose this one." } }
+            }
+            dl.card.facts {
+                div { dt { "Response" } dd { span.badge.bad { (rejection.status) " " (rejection.kind) } } }
+                div { dt { "Source" } dd {
+                    @if rejection.source.is_empty() { "Unknown" } @else { (visit.source_name(&rejection.tenant, &rejection.source)) }
+                } }
+                div.whole { dt { "Received (UTC)" } dd { (time(rejection.received_at)) } }
+                div.whole { dt { "Delivery" } dd.mono { (rejection.delivery) } }
+            }
+        }
+        h2 { "Request" }
+        @match &rejection.request {
+            Some(details) => (request(details)),
+            None if rejection.metadata_only => p.muted { "The source does not store requests." },
+            None => p.muted { "The request was not kept, because many arrived at the same time." },
+        }
+    };
+    Page::new("Rejected delivery", body).into()
 }

@@ -2,20 +2,24 @@
 
 use std::sync::Arc;
 
-use hookgate_control::{Event, ManagedBy, RejectedDelivery};
+use axum::http::StatusCode;
+use hookgate_control::{Event, ManagedBy, RejectedDelivery, TestDelivery};
 use hookgate_schema::SourceSettings;
 use hookgate_schema::api::Secret;
 use maud::{Markup, html};
+use serde_json::json;
 
 use super::schema_form::label;
 use super::source_form::{provider, provider_notes};
 use super::{events, rejections};
-use crate::client::Result;
+use crate::client::{Problem, Result};
 use crate::model::{List, TenantObject};
-use crate::view::components::empty;
+use crate::view::components::{action_button, confirmation, empty};
 use crate::view::format::time;
 use crate::view::layout::{Page, Reply};
 use crate::visit::{Visit, segment, with_query};
+
+const TEST_QUESTION: &str = "The provider's sample event is signed with this source's secret, and reaches the destinations like a real one.";
 
 fn secret_state(values: &[Secret]) -> Markup {
     html! {
@@ -45,7 +49,7 @@ async fn deliveries(visit: &Visit) -> Result<Markup> {
         @if !accepted.items.is_empty() {
             h2 { "Latest events" } div.card.flush { (events::rows(visit, &accepted.items)) }
         } @else if rejected.items.is_empty() {
-            div.card.flush { (empty("Waiting for the first delivery", "Enter the URL at the provider, and send a test event from there. It appears here within seconds.")) }
+            div.card.flush { (empty("Waiting for the first delivery", "Enter the URL at the provider, or send a test event. It appears here within seconds.")) }
         }
     })
 }
@@ -86,6 +90,9 @@ pub(crate) async fn show(visit: Arc<Visit>) -> Result<Reply> {
     };
     let actions = html! {
         a.button href=(with_query(&visit.link("/events"), &[("source", &source.name)])) { "Events" }
+        @if visit.is_admin() || can_edit {
+            (confirmation("Send a test event", TEST_QUESTION, action_button(&url, "test", "Send", "primary", &[])))
+        }
         @if can_edit { a.button href={ (url) "/edit" } { "Edit" } }
     };
     Page::new(
@@ -98,4 +105,19 @@ pub(crate) async fn show(visit: Arc<Visit>) -> Result<Reply> {
     )
     .with_actions(actions)
     .into()
+}
+
+/// Sends a test event, which the source's page then shows as it progresses.
+pub(crate) async fn send_test_event(visit: Arc<Visit>) -> Result<Reply> {
+    let path = format!("/sources/{}", segment(&visit.object));
+    let sent: TestDelivery = visit.post(&format!("{path}/test"), &json!({})).await?;
+    if !(200..300).contains(&sent.status) {
+        let message = format!(
+            "the gateway responded to the test event with {}",
+            sent.status
+        );
+        return Err(Problem::new(StatusCode::CONFLICT, &message)
+            .with_hint("the source's page lists the rejection with its cause"));
+    }
+    Ok(Reply::Redirect(visit.link(&path)))
 }

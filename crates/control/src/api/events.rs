@@ -1,25 +1,27 @@
-//! The routes for the events and rejected deliveries of one tenant, or of all.
+//! The routes for the events of one tenant, or of all.
 
 use std::sync::Arc;
 
-use axum::extract::Path;
+use axum::extract::{FromRequestParts, Path};
 use axum::http::StatusCode;
+use axum::http::request::Parts;
 use axum::response::Response;
-use serde::{Deserialize, Serialize};
-use utoipa::ToSchema;
+use serde::Deserialize;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
-use super::extract::{ListQuery, Paging};
+use super::extract::{ListQuery, Paging, QueryParameters, split_query};
 use super::reply;
 use super::scoped::Scoped;
 use super::state::ApiState;
 use super::waiting;
 use crate::host::preview::{EventPreview, PreviewInput};
-use crate::operations::events::{self, EventFilter, RejectedDelivery, StoredMessage, Timeline};
+use crate::operations::events::{
+    self, EventFilter, GapList, StoredMessage, Timeline, TimelineList,
+};
 use crate::operations::scope::check_terms;
-use crate::operations::search::{EventList, search};
-use crate::problem::ApiResult;
+use crate::operations::search::{EventList, PageOptions, search};
+use crate::problem::{ApiError, ApiResult};
 
 pub(super) fn routes() -> OpenApiRouter<Arc<ApiState>> {
     OpenApiRouter::new()
@@ -27,40 +29,49 @@ pub(super) fn routes() -> OpenApiRouter<Arc<ApiState>> {
         .routes(routes!(get_timeline))
         .routes(routes!(get_message))
         .routes(routes!(preview_event))
-        .routes(routes!(list_rejections))
+        .routes(routes!(list_timelines))
+        .routes(routes!(list_gaps))
         .routes(routes!(list_all_events))
         .routes(routes!(get_any_timeline))
-        .routes(routes!(list_all_rejections))
+        .routes(routes!(list_any_timelines))
+        .routes(routes!(list_all_gaps))
 }
 
 #[derive(Deserialize, utoipa::IntoParams)]
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
-struct SourceFilter {
-    /// The name of the source. Without a tenant in the path, write `TENANT/SOURCE`.
+struct TimelineQuery {
+    /// The provider's id, the `ce-id`, or the id of one of the event's deliveries.
+    id: String,
+    /// The name of the source, or `TENANT/SOURCE`.
     source: Option<String>,
 }
 
-/// One page of rejected deliveries.
-#[derive(Serialize, ToSchema)]
-struct RejectionList {
-    items: Vec<RejectedDelivery>,
-    /// The value of `after` for the next page, if there is one.
-    next: Option<String>,
+/// The query parameters of a search.
+struct EventQuery(ListQuery<EventFilter>, PageOptions);
+
+impl<S: Sync> FromRequestParts<S> for EventQuery {
+    type Rejection = ApiError;
+
+    async fn from_request_parts(parts: &mut Parts, _: &S) -> ApiResult<Self> {
+        let (options, others) = split_query(&parts.uri, &["order", "requests"])?;
+        Ok(Self(ListQuery::parse(&others)?, options))
+    }
 }
 
 /// Searches the history for a tenant's events, newest first.
 #[utoipa::path(
-    get, path = "/tenants/{tenant}/events", tag = "events", params(("tenant" = String, Path), EventFilter, Paging),
+    get, path = "/tenants/{tenant}/events", tag = "events", params(("tenant" = String, Path), EventFilter, Paging, PageOptions),
     responses((status = OK, description = "One page", body = EventList)),
 )]
 async fn list_events(
     tenant: Scoped,
-    ListQuery(filter, paging): ListQuery<EventFilter>,
+    EventQuery(ListQuery(filter, paging), options): EventQuery,
 ) -> ApiResult<Response> {
     let page = (paging.cursor()?, paging.limit()?);
     let clock = Arc::clone(&tenant.control().clock);
-    let list = tenant.history(move |store, scope| search(store, scope, filter, page, &*clock));
+    let list =
+        tenant.history(move |store, scope| search(store, scope, filter, page, options, &*clock));
     Ok(reply::json(StatusCode::OK, &list.await?))
 }
 
@@ -121,30 +132,9 @@ async fn preview_event(
     Ok(reply::json(StatusCode::OK, &preview))
 }
 
-/// Lists the deliveries that were rejected, newest first.
-#[utoipa::path(
-    get, path = "/tenants/{tenant}/rejections", tag = "events", params(("tenant" = String, Path), SourceFilter, Paging),
-    responses((status = OK, description = "One page", body = RejectionList)),
-)]
-async fn list_rejections(
-    tenant: Scoped,
-    ListQuery(SourceFilter { source }, paging): ListQuery<SourceFilter>,
-) -> ApiResult<Response> {
-    check_terms([("source", &source)])?;
-    let after = paging.cursor()?;
-    let read = tenant.history(move |store, scope| {
-        paging.read(
-            |limit| events::rejections(store, scope, source.as_deref(), (after, limit)),
-            |last| last.delivery.clone(),
-        )
-    });
-    let (items, next) = read.await?;
-    Ok(reply::json(StatusCode::OK, &RejectionList { items, next }))
-}
-
 /// Searches the history for the events of all tenants, newest first.
-#[utoipa::path(get, path = "/events", tag = "events", params(EventFilter, Paging), responses((status = OK, description = "One page", body = EventList)))]
-async fn list_all_events(all: Scoped, query: ListQuery<EventFilter>) -> ApiResult<Response> {
+#[utoipa::path(get, path = "/events", tag = "events", params(EventFilter, Paging, PageOptions), responses((status = OK, description = "One page", body = EventList)))]
+async fn list_all_events(all: Scoped, query: EventQuery) -> ApiResult<Response> {
     list_events(all, query).await
 }
 
@@ -157,8 +147,45 @@ async fn get_any_timeline(all: Scoped, Path(delivery): Path<String>) -> ApiResul
     get_timeline(all, Path((String::new(), delivery))).await
 }
 
-/// Lists the rejected deliveries of all tenants, and those to unknown paths.
-#[utoipa::path(get, path = "/rejections", tag = "events", params(SourceFilter, Paging), responses((status = OK, description = "One page", body = RejectionList)))]
-async fn list_all_rejections(all: Scoped, query: ListQuery<SourceFilter>) -> ApiResult<Response> {
-    list_rejections(all, query).await
+/// Returns the timelines of the events that have an id.
+#[utoipa::path(
+    get, path = "/tenants/{tenant}/timelines", tag = "events", params(("tenant" = String, Path), TimelineQuery),
+    responses((status = OK, description = "The timelines", body = TimelineList)),
+)]
+async fn list_timelines(
+    tenant: Scoped,
+    QueryParameters(TimelineQuery { id, source }): QueryParameters<TimelineQuery>,
+) -> ApiResult<Response> {
+    check_terms([("id", &Some(id.clone())), ("source", &source)])?;
+    let list = tenant.history(move |store, scope| events::timelines(store, scope, &id, source));
+    Ok(reply::json(StatusCode::OK, &list.await?))
+}
+
+/// Returns the timelines of the events of any tenant that have an id.
+#[utoipa::path(get, path = "/timelines", tag = "events", params(TimelineQuery), responses((status = OK, description = "The timelines", body = TimelineList)))]
+async fn list_any_timelines(
+    all: Scoped,
+    query: QueryParameters<TimelineQuery>,
+) -> ApiResult<Response> {
+    list_timelines(all, query).await
+}
+
+/// Returns the parts of a filter's period for which a tenant's history may be incomplete.
+#[utoipa::path(
+    get, path = "/tenants/{tenant}/gaps", tag = "events", params(("tenant" = String, Path), EventFilter),
+    responses((status = OK, description = "The gaps", body = GapList)),
+)]
+async fn list_gaps(
+    tenant: Scoped,
+    QueryParameters(filter): QueryParameters<EventFilter>,
+) -> ApiResult<Response> {
+    let filter = filter.restrict_to(&tenant.scope, tenant.now())?;
+    let list = tenant.history(move |store, scope| events::gap_list(store, scope, &filter));
+    Ok(reply::json(StatusCode::OK, &list.await?))
+}
+
+/// Returns the parts of a filter's period for which the history may be incomplete.
+#[utoipa::path(get, path = "/gaps", tag = "events", params(EventFilter), responses((status = OK, description = "The gaps", body = GapList)))]
+async fn list_all_gaps(all: Scoped, query: QueryParameters<EventFilter>) -> ApiResult<Response> {
+    list_gaps(all, query).await
 }

@@ -195,16 +195,26 @@ impl<T: DeserializeOwned, S: Sync> FromRequestParts<S> for ListQuery<T> {
     type Rejection = ApiError;
 
     async fn from_request_parts(parts: &mut Parts, _: &S) -> ApiResult<Self> {
-        // Serde cannot both flatten a struct and reject unknown fields, so the query is split.
-        let pairs = parts.uri.query().unwrap_or_default().split('&');
-        let (paging, filter): (Vec<_>, Vec<_>) =
-            pairs.partition(|pair| matches!(pair.split('=').next(), Some("after" | "limit")));
-        let uri = |pairs: &[&str]| format!("/?{}", pairs.join("&")).parse().unwrap_or_default();
-        Ok(Self(
-            parse_query(&uri(&filter))?,
-            parse_query(&uri(&paging))?,
-        ))
+        Self::parse(&parts.uri)
     }
+}
+
+impl<T: DeserializeOwned> ListQuery<T> {
+    pub fn parse(uri: &Uri) -> ApiResult<Self> {
+        let (paging, filter) = split_query(uri, &["after", "limit"])?;
+        Ok(Self(parse_query(&filter)?, paging))
+    }
+}
+
+/// Parses the query parameters with these names, and returns the others. Serde cannot both flatten a struct and reject
+/// unknown fields.
+pub(super) fn split_query<T: DeserializeOwned>(uri: &Uri, names: &[&str]) -> ApiResult<(T, Uri)> {
+    let pairs = uri.query().unwrap_or_default().split('&');
+    let (named, others): (Vec<_>, Vec<_>) =
+        pairs.partition(|pair| names.contains(&pair.split('=').next().unwrap_or_default()));
+    let uri =
+        |pairs: &[&str]| -> Uri { format!("/?{}", pairs.join("&")).parse().unwrap_or_default() };
+    Ok((parse_query(&uri(&named))?, uri(&others)))
 }
 
 #[derive(Deserialize, IntoParams)]

@@ -5,30 +5,35 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use axum::extract::FromRequestParts;
 use axum::http::StatusCode;
+use axum::http::request::Parts;
 use axum::response::Response;
-use hookgate_schema::api::NumberOrText;
-use serde::Deserialize;
+use hookgate_schema::api::{NumberOrText, Timestamp};
+use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
-use super::extract::{DryRun, JsonBody, ListQuery, Paging};
+use super::extract::{DryRun, JsonBody, ListQuery, Paging, QueryParameters, split_query};
 use super::reply;
 use super::scoped::Scoped;
 use super::state::ApiState;
 use crate::host::Host;
-use crate::host::delivery::{ParkedAction, ParkedPage, ParkedRequest};
+use crate::host::delivery::{ParkedAction, ParkedEvent, ParkedPage, ParkedRequest};
 use crate::operations::call::Call;
-use crate::operations::scope::{TenantScope, check_terms};
-use crate::problem::ApiResult;
-use crate::time::JobRate;
+use crate::operations::scope::check_terms;
+use crate::problem::{ApiError, ApiResult};
+use crate::time::{JobRate, SearchTime};
 
 /// The maximum number of keys that one request lists or changes.
 const MAX_KEYS: usize = 100;
 
-/// The maximum number of events that are shown of one key. Each can have 1 MiB.
-const MAX_EVENTS: usize = 20;
+/// The default number of events that are shown of one key. Each can have 1 MiB.
+const DEFAULT_EVENTS: usize = 20;
+
+/// The maximum of that number, except for a tenant token.
+const MAX_EVENTS: usize = 100;
 
 /// The time after which a request stops looking for more keys.
 const MAX_SCAN: Duration = Duration::from_secs(2);
@@ -39,7 +44,8 @@ const UNROUTED: &str = "";
 pub(super) fn routes() -> OpenApiRouter<Arc<ApiState>> {
     OpenApiRouter::new()
         .routes(routes!(list_parked_keys, change_parked_keys))
-        .routes(routes!(list_all_parked_keys))
+        .routes(routes!(list_all_parked_keys, change_any_parked_keys))
+        .routes(routes!(list_parked_changes))
 }
 
 /// Selects parked keys. A key must match every condition that is set.
@@ -56,11 +62,47 @@ struct KeyFilter {
     kind: Option<String>,
     /// Selects only the events that are parked for this destination alone.
     destination: Option<String>,
+    /// The earliest time at which the key was parked. It may also be relative, as in `7d`.
+    #[schema(value_type = Option<Timestamp>)]
+    #[param(value_type = Option<Timestamp>)]
+    since: Option<SearchTime>,
+    /// The time before which the key was parked.
+    #[schema(value_type = Option<Timestamp>)]
+    #[param(value_type = Option<Timestamp>)]
+    until: Option<SearchTime>,
+    /// The `ce-id` of one of the key's events. A list then has only that event, and `skip` removes it even if it has not failed.
+    id: Option<String>,
+}
+
+/// The events that a list for one key has.
+#[derive(Deserialize, utoipa::IntoParams)]
+#[into_params(parameter_in = Query)]
+struct EventOptions {
+    /// The number of the key's events to return, up to 100. Default 20, which is also the maximum for a tenant token.
+    /// With 0, the key has only the summary of its first event.
+    events: Option<usize>,
+    /// Whether each event has `record` instead of its body.
+    records: Option<bool>,
+}
+
+/// The query parameters of a list of keys.
+struct KeyQuery(ListQuery<KeyFilter>, EventOptions);
+
+impl<S: Sync> FromRequestParts<S> for KeyQuery {
+    type Rejection = ApiError;
+
+    async fn from_request_parts(parts: &mut Parts, _: &S) -> ApiResult<Self> {
+        let (options, others) = split_query(&parts.uri, &["events", "records"])?;
+        Ok(Self(ListQuery::parse(&others)?, options))
+    }
 }
 
 impl KeyFilter {
-    fn restrict_to(self, scope: &TenantScope, after: Option<String>) -> ApiResult<ParkedRequest> {
+    fn restrict_to(self, tenant: &Scoped, after: Option<String>) -> ApiResult<ParkedRequest> {
+        let scope = &tenant.scope;
+        let time = |end: Option<SearchTime>| Some(end?.resolve(tenant.now())?.millis);
         check_terms([
+            ("id", &self.id),
             ("key", &self.key),
             ("source", &self.source),
             ("type", &self.kind),
@@ -77,6 +119,9 @@ impl KeyFilter {
             key: self.key,
             source: self.source,
             kind: self.kind,
+            since: time(self.since),
+            until: time(self.until),
+            id: self.id,
             after: after
                 .map(|cursor| scope.decrypt_cursor(&cursor))
                 .transpose()?,
@@ -99,6 +144,12 @@ struct ParkedChange {
     /// A string such as `600/m` is rounded down to a whole number per second.
     #[schema(value_type = Option<NumberOrText>)]
     rate: Option<JobRate>,
+    /// Like `rate`, for all keys of a retry together, per worker. The filter's `type`, `since` and `until` then match any
+    /// event of a key, by its arrival.
+    #[schema(value_type = Option<NumberOrText>)]
+    total_rate: Option<JobRate>,
+    /// Whether `skip` removes all unsent items of a split event, instead of only the item that failed.
+    whole_event: Option<bool>,
     /// A note for `hookgate parked audit`.
     reason: Option<String>,
 }
@@ -106,15 +157,16 @@ struct ParkedChange {
 /// Joins the host's pages, so that their number does not reveal how many keys other tenants have parked.
 async fn scan(host: Arc<dyn Host>, mut request: ParkedRequest) -> ApiResult<ParkedPage> {
     let started = Instant::now();
-    let mut items = Vec::new();
+    let mut all = ParkedPage::default();
     loop {
         let page = host.parked(request.clone()).await?;
         request.limit = request.limit.saturating_sub(page.items.len());
-        items.extend(page.items);
+        all.items.extend(page.items);
+        all.spared.extend(page.spared);
         if page.next.is_none() || request.limit == 0 || started.elapsed() >= MAX_SCAN {
             return Ok(ParkedPage {
-                items,
                 next: page.next,
+                ..all
             });
         }
         request.after = page.next;
@@ -128,40 +180,59 @@ async fn parked(tenant: &Scoped, request: ParkedRequest) -> ApiResult<Response> 
         .map(|key| tenant.scope.encrypt_cursor(&key))
         .transpose()?;
     if let Some(visible) = tenant.scope.visible() {
-        // An event that was once parked for all destinations keeps that failure.
-        for event in page.items.iter_mut().flat_map(|key| &mut key.events) {
-            if event
-                .destination
-                .take_if(|name| !visible.contains(name))
-                .is_some()
-            {
-                (event.error, event.attempts) = (None, None);
-            }
+        let keys = page.items.iter_mut().chain(&mut page.spared);
+        for event in keys.flat_map(|key| &mut key.events) {
+            hide_other_destinations(event, &visible);
         }
     }
     Ok(reply::json(StatusCode::OK, &page))
 }
 
+/// An event that was once parked for all destinations keeps that failure, and the names of those that have received it.
+fn hide_other_destinations(event: &mut ParkedEvent, visible: &[String]) {
+    let hidden = event.destination.take_if(|name| !visible.contains(name));
+    if hidden.is_some() {
+        (event.error, event.attempts) = (None, None);
+    }
+    let is_large = event.large_body_bytes.is_some();
+    event.record.take_if(|_| is_large);
+    if let Some(record) = &mut event.record {
+        if hidden.is_some() {
+            record["failed"].take();
+        }
+        if let Some(done) = record["done"].as_array_mut() {
+            done.retain(|name| visible.iter().any(|own| name == own));
+        }
+    }
+}
+
 /// Lists a tenant's parked keys, at most 100 at a time.
 #[utoipa::path(
-    get, path = "/tenants/{tenant}/parked", tag = "parked", params(("tenant" = String, Path), KeyFilter, Paging),
+    get, path = "/tenants/{tenant}/parked", tag = "parked", params(("tenant" = String, Path), KeyFilter, Paging, EventOptions),
     responses((status = OK, description = "One page", body = ParkedPage)),
 )]
 async fn list_parked_keys(
     tenant: Scoped,
-    ListQuery(filter, paging): ListQuery<KeyFilter>,
+    KeyQuery(ListQuery(filter, paging), options): KeyQuery,
 ) -> ApiResult<Response> {
+    let max_events = if tenant.scope.is_restricted() {
+        DEFAULT_EVENTS
+    } else {
+        MAX_EVENTS
+    };
+    let events = options.events.unwrap_or(DEFAULT_EVENTS);
     let request = ParkedRequest {
         limit: paging.limit()?.min(MAX_KEYS),
-        events: filter.key.as_ref().map_or(0, |_| MAX_EVENTS),
-        ..filter.restrict_to(&tenant.scope, paging.after)?
+        events: filter.key.as_ref().map_or(0, |_| events.min(max_events)),
+        has_records: options.records == Some(true),
+        ..filter.restrict_to(&tenant, paging.after)?
     };
     parked(&tenant, request).await
 }
 
 /// Lists the parked keys of all tenants. The filter `source` matches `TENANT/SOURCE`.
-#[utoipa::path(get, path = "/parked", tag = "parked", params(KeyFilter, Paging), responses((status = OK, description = "One page", body = ParkedPage)))]
-async fn list_all_parked_keys(all: Scoped, query: ListQuery<KeyFilter>) -> ApiResult<Response> {
+#[utoipa::path(get, path = "/parked", tag = "parked", params(KeyFilter, Paging, EventOptions), responses((status = OK, description = "One page", body = ParkedPage)))]
+async fn list_all_parked_keys(all: Scoped, query: KeyQuery) -> ApiResult<Response> {
     list_parked_keys(all, query).await
 }
 
@@ -176,13 +247,30 @@ async fn change_parked_keys(
     JsonBody(change): JsonBody<ParkedChange>,
 ) -> ApiResult<Response> {
     let (actor, reason) = tenant.scope.signature(change.reason)?;
+    if change.total_rate.is_some()
+        && (change.rate.is_some() || change.action != ParkedAction::Retry)
+    {
+        return Err(ApiError::invalid(
+            "total_rate",
+            "this field applies only to a retry without `rate`",
+        ));
+    }
+    if change.filter.id.is_some() && change.action != ParkedAction::Skip {
+        return Err(ApiError::invalid(
+            "filter.id",
+            "only `skip` changes a single event",
+        ));
+    }
+    let rate = change.rate.or(change.total_rate);
     let mut request = ParkedRequest {
         action: Some(change.action),
+        skips_whole_event: change.whole_event == Some(true),
+        is_total_rate: change.total_rate.is_some(),
         is_dry_run: call.is_dry_run,
-        rate: change.rate.map_or(0, |rate| rate.per_second),
+        rate: rate.map_or(0, |rate| rate.per_second),
         actor,
         reason,
-        ..change.filter.restrict_to(&tenant.scope, change.after)?
+        ..change.filter.restrict_to(&tenant, change.after)?
     };
     if let Some(names) = &mut request.destinations
         && tenant.scope.is_restricted()
@@ -204,6 +292,57 @@ async fn change_parked_keys(
         tenant.audit(action, "parked".into()).await?;
     }
     let response = parked(&tenant, request).await?;
-    let warning = change.rate.and_then(JobRate::warning);
+    let warning = rate.and_then(JobRate::warning);
     Ok(reply::with_warnings(response, warning.as_slice()))
+}
+
+/// Retries the parked keys of all tenants, stops their retry, or removes their events. `source` matches `TENANT/SOURCE`.
+#[utoipa::path(
+    post, path = "/parked", tag = "parked", params(DryRun), request_body = ParkedChange,
+    responses((status = OK, description = "The keys that were changed", body = ParkedPage)),
+)]
+async fn change_any_parked_keys(
+    all: Scoped,
+    call: Call,
+    change: JsonBody<ParkedChange>,
+) -> ApiResult<Response> {
+    change_parked_keys(all, call, change).await
+}
+
+#[derive(Deserialize, utoipa::IntoParams)]
+#[serde(deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
+struct RecordLimit {
+    /// The maximum number of records, up to 10,000. Default 100.
+    limit: Option<usize>,
+}
+
+/// The latest changes to parked keys.
+#[derive(Serialize, ToSchema)]
+struct ParkedChangeList {
+    /// The records, as `hookgate parked audit --json` prints them.
+    #[schema(value_type = Vec<Object>)]
+    items: Vec<serde_json::Value>,
+}
+
+/// Lists the changes to parked keys with the events that they removed, newest first.
+#[utoipa::path(get, path = "/parked/audit", tag = "parked", params(RecordLimit), responses((status = OK, description = "The records", body = ParkedChangeList)))]
+async fn list_parked_changes(
+    all: Scoped,
+    QueryParameters(RecordLimit { limit }): QueryParameters<RecordLimit>,
+) -> ApiResult<Response> {
+    let limit = limit.unwrap_or(100);
+    if !(1..=10_000).contains(&limit) {
+        return Err(ApiError::invalid(
+            "limit",
+            "the value must be from 1 to 10000",
+        ));
+    }
+    let items = all.delivery(|host| async move { Ok(host.parked_audit(limit).await?) });
+    Ok(reply::json(
+        StatusCode::OK,
+        &ParkedChangeList {
+            items: items.await?,
+        },
+    ))
 }

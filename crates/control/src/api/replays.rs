@@ -1,4 +1,4 @@
-//! The routes for a tenant's replay jobs.
+//! The routes for the replay jobs of one tenant, or of all.
 //!
 //! A job is its own audit record. A failure to repeat that in the audit log is therefore only logged.
 
@@ -7,7 +7,7 @@ use std::sync::Arc;
 use axum::extract::Path;
 use axum::http::StatusCode;
 use axum::response::Response;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
@@ -17,7 +17,9 @@ use super::reply;
 use super::scoped::Scoped;
 use super::state::ApiState;
 use crate::operations::call::Call;
-use crate::operations::replays::{Replay, ReplayPreview, ReplaySettings, TenantReplays};
+use crate::operations::replays::{
+    DEFAULT_FAILURES, Replay, ReplayPreview, ReplaySettings, TenantReplays,
+};
 use crate::problem::{ApiError, ApiResult};
 
 pub(super) fn routes() -> OpenApiRouter<Arc<ApiState>> {
@@ -25,6 +27,19 @@ pub(super) fn routes() -> OpenApiRouter<Arc<ApiState>> {
         .routes(routes!(list_replays, create_replay))
         .routes(routes!(get_replay))
         .routes(routes!(cancel_replay))
+        .routes(routes!(list_all_replays, create_any_replay))
+        .routes(routes!(get_any_replay))
+        .routes(routes!(cancel_any_replay))
+}
+
+/// The maximum number of stopped keys in a response.
+const MAX_FAILURES: u64 = 1000;
+
+#[derive(Deserialize, utoipa::IntoParams)]
+#[into_params(parameter_in = Query)]
+struct FailureLimit {
+    /// The number of `failures` to return, up to 1000. Default 20.
+    failures: Option<u64>,
 }
 
 /// One page of replay jobs.
@@ -102,14 +117,19 @@ async fn create_replay(
 
 /// Returns a job with its progress.
 #[utoipa::path(
-    get, path = "/tenants/{tenant}/replays/{replay}", tag = "replays", params(("tenant" = String, Path), ("replay" = u64, Path)),
+    get, path = "/tenants/{tenant}/replays/{replay}", tag = "replays", params(("tenant" = String, Path), ("replay" = u64, Path), FailureLimit),
     responses((status = OK, description = "The job", body = Replay)),
 )]
-async fn get_replay(tenant: Scoped, Path((_, id)): Path<(String, String)>) -> ApiResult<Response> {
+async fn get_replay(
+    tenant: Scoped,
+    Path((_, id)): Path<(String, String)>,
+    QueryParameters(limit): QueryParameters<FailureLimit>,
+) -> ApiResult<Response> {
     let id = job_id(&id)?;
+    let failures = limit.failures.unwrap_or(DEFAULT_FAILURES).min(MAX_FAILURES);
     Ok(reply::json(
         StatusCode::OK,
-        &run(&tenant, move |jobs| jobs.get(id)).await?,
+        &run(&tenant, move |jobs| jobs.get(id, failures)).await?,
     ))
 }
 
@@ -125,11 +145,58 @@ async fn cancel_replay(
 ) -> ApiResult<Response> {
     let id = job_id(&id)?;
     let (is_changed, job) = run(&tenant, move |jobs| {
-        Ok((jobs.cancel(id, call.is_dry_run)?, jobs.get(id)?))
+        Ok((
+            jobs.cancel(id, call.is_dry_run)?,
+            jobs.get(id, DEFAULT_FAILURES)?,
+        ))
     })
     .await?;
     if is_changed {
         let _ = tenant.audit("cancel", format!("replays/{id}")).await;
     }
     Ok(reply::json(StatusCode::OK, &job))
+}
+
+/// Lists all replay jobs, newest first.
+#[utoipa::path(get, path = "/replays", tag = "replays", params(Paging), responses((status = OK, description = "One page", body = ReplayList)))]
+async fn list_all_replays(all: Scoped, paging: QueryParameters<Paging>) -> ApiResult<Response> {
+    list_replays(all, paging).await
+}
+
+/// Creates a job for the events of all tenants. `to` can only be a global destination.
+#[utoipa::path(
+    post, path = "/replays", tag = "replays", params(DryRun), request_body = ReplaySettings,
+    responses(
+        (status = OK, description = "The result of a dry run", body = ReplayPreview),
+        (status = CREATED, description = "The job", body = Replay),
+    ),
+)]
+async fn create_any_replay(
+    all: Scoped,
+    call: Call,
+    settings: JsonBody<ReplaySettings>,
+) -> ApiResult<Response> {
+    create_replay(all, call, settings).await
+}
+
+/// Returns any job with its progress.
+#[utoipa::path(
+    get, path = "/replays/{replay}", tag = "replays", params(("replay" = u64, Path), FailureLimit),
+    responses((status = OK, description = "The job", body = Replay)),
+)]
+async fn get_any_replay(
+    all: Scoped,
+    Path(id): Path<String>,
+    limit: QueryParameters<FailureLimit>,
+) -> ApiResult<Response> {
+    get_replay(all, Path((String::new(), id)), limit).await
+}
+
+/// Cancels any job, unless it has ended.
+#[utoipa::path(
+    post, path = "/replays/{replay}/cancel", tag = "replays", params(("replay" = u64, Path), DryRun),
+    responses((status = OK, description = "The job", body = Replay)),
+)]
+async fn cancel_any_replay(all: Scoped, Path(id): Path<String>, call: Call) -> ApiResult<Response> {
+    cancel_replay(all, Path((String::new(), id)), call).await
 }

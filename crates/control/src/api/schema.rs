@@ -7,6 +7,7 @@ use utoipa::OpenApi;
 
 use crate::operations::activity::Period;
 use crate::operations::events::EventState;
+use crate::operations::search::EventOrder;
 use crate::problem::ProblemDetails;
 
 /// The complete document.
@@ -19,7 +20,7 @@ pub(super) static DOCUMENT: LazyLock<Value> = LazyLock::new(super::openapi);
         version = "1",
         description = "Manages the tenants of a Hookgate gateway, with their sources, destinations, routes, limits, tokens, plugins, events, replays and parked keys."
     ),
-    components(schemas(ProblemDetails, EventState, Period))
+    components(schemas(ProblemDetails, EventOrder, EventState, Period))
 )]
 struct BaseDocument;
 

@@ -93,10 +93,26 @@ impl Scoped {
 
     /// Writes an audit record. `object` is a path below the tenant.
     pub async fn audit(&self, action: &'static str, object: String) -> ApiResult<()> {
-        let scope = Arc::clone(&self.scope);
+        self.audit_of(&self.scope.tenant, action, object).await
+    }
+
+    /// Like [`Self::audit`], for a tenant that is not in the request's path.
+    pub async fn audit_of(
+        &self,
+        tenant: &str,
+        action: &'static str,
+        object: String,
+    ) -> ApiResult<()> {
+        let actor = self.scope.actor.clone();
+        let tenant = (!tenant.is_empty()).then(|| tenant.to_owned());
         let record = self
             .state
-            .run(move |control| control.record(&scope.actor, action, scope.only(), object));
+            .run(move |control| control.record(&actor, action, tenant.as_deref(), object));
         record.await
+    }
+
+    /// Waits until this process has the tenant's latest settings, or the control store has failed.
+    pub async fn refresh(&self) {
+        self.state.follower.refresh(&self.scope.tenant).await;
     }
 }

@@ -77,6 +77,9 @@ pub trait DeliveryHost {
 
     /// Lists or changes one page of a tenant's parked keys.
     async fn parked(&self, request: ParkedRequest) -> Result<ParkedPage, DeliveryError>;
+
+    /// Returns the newest changes to parked keys, as `hookgate parked audit --json` prints them.
+    async fn parked_audit(&self, limit: usize) -> Result<Vec<serde_json::Value>, DeliveryError>;
 }
 
 /// The result of [`DeliveryHost::parking_remains`].
@@ -209,6 +212,7 @@ pub enum ParkedAction {
 
 /// Selects a tenant's parked keys, and may change them.
 #[derive(Debug, Clone, Default)]
+#[expect(clippy::struct_excessive_bools, reason = "the options are independent")]
 pub struct ParkedRequest {
     /// The tenant's name, or nothing for all tenants.
     pub tenant: String,
@@ -221,12 +225,24 @@ pub struct ParkedRequest {
     pub source: Option<String>,
     /// A pattern for the type of a key's first event.
     pub kind: Option<String>,
+    /// The earliest time at which a key was parked.
+    pub since: Option<u64>,
+    /// The time before which a key was parked.
+    pub until: Option<u64>,
+    /// Selects only the event with this `ce-id`.
+    pub id: Option<String>,
     /// The `next` of the previous page.
     pub after: Option<String>,
     /// The maximum number of keys.
     pub limit: usize,
     /// The maximum number of events to return for each key.
     pub events: usize,
+    /// Whether events have their stored records instead of their bodies.
+    pub has_records: bool,
+    /// Whether `skip` removes all unsent items of a split event.
+    pub skips_whole_event: bool,
+    /// Whether `rate` applies to all keys of a retry together.
+    pub is_total_rate: bool,
     /// The change to make, if any.
     pub action: Option<ParkedAction>,
     /// Whether the change is only reported.
@@ -240,10 +256,13 @@ pub struct ParkedRequest {
 }
 
 /// One page of parked keys. A page can be empty although more follow.
-#[derive(Debug, Clone, Default, Serialize, ToSchema)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize, ToSchema)]
 pub struct ParkedPage {
     /// The keys, as they were before any change.
     pub items: Vec<ParkedKey>,
+    /// The keys that `skip` has not changed, because their first event had not failed or had another id.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub spared: Vec<ParkedKey>,
     /// The value of `after` for the next page, if there is one.
     pub next: Option<String>,
 }
@@ -263,11 +282,17 @@ pub struct ParkedKey {
     pub tenant: String,
     /// The name of the source.
     pub source: String,
+    /// The position of its first event in the queue.
+    #[serde(default)]
+    pub sequence: String,
     /// Its first events, in order. Only a request for one key returns more than one, or their bodies.
     pub events: Vec<ParkedEvent>,
     /// The items that `skip` has removed from the first event. Their destinations still get its other items.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub skipped_items: Vec<SkippedItem>,
+    /// Beside `skipped_items`, the destinations at which the event had failed as a whole, and was removed as a whole.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub skipped_whole_at: Vec<String>,
 }
 
 /// One item of an event that a transform has split.
@@ -301,6 +326,10 @@ pub struct ParkedEvent {
     pub body_base64: Option<String>,
     /// The size in bytes of a body that is in the payload store, and therefore not included.
     pub large_body_bytes: Option<usize>,
+    /// With `records=true`, instead of the body: the event as `hookgate parked show --json` prints it. A tenant token does not
+    /// get the record of a large event, which names the payload store.
+    #[schema(value_type = Option<Object>)]
+    pub record: Option<serde_json::Value>,
 }
 
 /// The result of [`DeliveryHost::route_coverage`].

@@ -137,7 +137,7 @@ pub(crate) fn activity(
     Ok(Activity {
         total: convert((0, &stored.total)),
         steps: (0..).zip(&stored.steps).map(convert).collect(),
-        gaps: gaps(&store.gaps(stored.start, now)?),
+        gaps: gaps(&store.gaps(stored.start, now)?, scope),
     })
 }
 

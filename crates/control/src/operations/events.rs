@@ -1,4 +1,4 @@
-//! A tenant's view of the history: its events, their timelines, and its rejected deliveries.
+//! A tenant's view of the history: its events and their timelines.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +11,6 @@ use hookgate_schema::api::Timestamp;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use utoipa::ToSchema;
-use uuid::Uuid;
 
 use super::scope::{TenantScope, check_terms};
 use crate::host::delivery::Wait;
@@ -84,7 +83,8 @@ pub struct EventFilter {
     #[schema(value_type = Option<Timestamp>)]
     #[param(value_type = Option<Timestamp>)]
     until: Option<SearchTime>,
-    /// A JSON pointer that the source names in `search` and its value, as in `/data/customer=cus_123`.
+    /// A JSON pointer that the source names in `search` and its value, as in `/data/customer=cus_123`. Separate several
+    /// with line feeds.
     field: Option<String>,
     /// Any id or ordering key. If no event has that one, the value is used as `text`. A replay cannot have this field.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -126,15 +126,6 @@ impl EventFilter {
             ("destination", &self.destination),
             ("field", &self.field),
         ])?;
-        let field = self.field.map(|text| {
-            let pair = text
-                .split_once('=')
-                .filter(|(pointer, _)| pointer.starts_with('/'));
-            pair.map(|(pointer, value)| (pointer.to_owned(), value.to_owned()))
-                .ok_or_else(|| {
-                    ApiError::invalid("field", "write the value as /data/customer=cus_123")
-                })
-        });
         let destination = self
             .destination
             .map(|name| scope.named_destination("destination", &name));
@@ -149,9 +140,25 @@ impl EventFilter {
             destination: destination.transpose()?,
             since,
             until,
-            fields: Vec::from_iter(field.transpose()?),
+            fields: self
+                .field
+                .as_deref()
+                .map(parse_fields)
+                .transpose()?
+                .unwrap_or_default(),
         })
     }
+}
+
+/// Parses the value of `field`.
+fn parse_fields(text: &str) -> ApiResult<Vec<(String, String)>> {
+    let invalid = || ApiError::invalid("field", "write the value as /data/customer=cus_123");
+    let parse = |pair: &str| {
+        let (pointer, value) = pair.split_once('=').ok_or_else(invalid)?;
+        Ok((format!("/{pointer}"), value.to_owned()))
+    };
+    let pairs = text.strip_prefix('/').ok_or_else(invalid)?;
+    pairs.split("\n/").map(parse).collect()
 }
 
 /// Selects all events that the scope can see.
@@ -173,7 +180,9 @@ impl From<Filter> for EventFilter {
             destination: filter.destination,
             since: filter.since.map(Timestamp).map(SearchTime::Stored),
             until: filter.until.map(Timestamp).map(SearchTime::Stored),
-            field: (filter.fields.first()).map(|(pointer, value)| format!("{pointer}={value}")),
+            field: (filter.fields.iter())
+                .map(|(pointer, value)| format!("{pointer}={value}"))
+                .reduce(|all, next| format!("{all}\n{next}")),
             q: None,
             text: None,
         }
@@ -187,6 +196,8 @@ pub struct Event {
     pub delivery: String,
     /// The time of arrival.
     pub received_at: Timestamp,
+    /// The time at which the queue confirmed the event, if that is recorded.
+    pub queued_at: Option<Timestamp>,
     /// The tenant's name.
     pub tenant: String,
     /// The source's name.
@@ -210,15 +221,17 @@ pub struct Event {
     pub state: Option<EventState>,
     /// The state at each destination. A tenant's own is named `TENANT/NAME`.
     pub destinations: BTreeMap<String, EventState>,
+    /// Only in a list with `requests=true`, and only if the request is stored.
+    pub request: Option<StoredRequest>,
 }
 
 /// Removes the tenant from `TENANT/SOURCE`.
-fn source_name(source: &str) -> String {
+pub(super) fn source_name(source: &str) -> String {
     source.rsplit('/').next().unwrap_or_default().to_owned()
 }
 
 /// Removes the source from `TENANT/SOURCE`.
-fn tenant_name(source: &str) -> String {
+pub(super) fn tenant_name(source: &str) -> String {
     source.split('/').next().unwrap_or_default().to_owned()
 }
 
@@ -233,6 +246,8 @@ impl Event {
         Self {
             delivery: event.delivery.to_string(),
             received_at: Timestamp(event.received_at),
+            queued_at: event.queued_at.map(Timestamp),
+            request: None,
             tenant: tenant_name(&event.source),
             source: source_name(&event.source),
             kind: event.kind,
@@ -260,13 +275,19 @@ pub struct Gap {
     /// True if the events were removed because of the tenant's share or its own retention. Otherwise missing.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_removed: bool,
+    /// The number of records that were lost in an outage. If it is 0, all were only written late. It counts the records of all
+    /// tenants, so a tenant token sees at most 1.
+    #[serde(default)]
+    pub lost: u64,
 }
 
-pub(super) fn gaps(gaps: &[history::Gap]) -> Vec<Gap> {
+pub(super) fn gaps(gaps: &[history::Gap], scope: &TenantScope) -> Vec<Gap> {
+    let max_lost = if scope.is_restricted() { 1 } else { u64::MAX };
     let convert = |gap: &history::Gap| Gap {
         start: Timestamp(gap.from),
         end: Timestamp(gap.to),
         is_removed: false,
+        lost: gap.lost.min(max_lost),
     };
     gaps.iter().map(convert).collect()
 }
@@ -276,11 +297,13 @@ pub(super) fn omissions(
     outages: &[history::Gap],
     removed: Option<history::RemovedPeriod>,
     filter: &Filter,
+    scope: &TenantScope,
 ) -> (Vec<Gap>, Vec<Finding>) {
     let early = removed.filter(|period| period.is_early).map(|period| Gap {
         start: Timestamp(filter.since.unwrap_or(0)),
         end: Timestamp(period.before),
         is_removed: true,
+        lost: 0,
     });
     let warning = removed.map(|period| Finding {
         field: String::new(),
@@ -288,9 +311,31 @@ pub(super) fn omissions(
         hint: None,
     });
     (
-        early.into_iter().chain(gaps(outages)).collect(),
+        early.into_iter().chain(gaps(outages, scope)).collect(),
         Vec::from_iter(warning),
     )
+}
+
+/// The parts of a period that the history may lack.
+#[derive(Serialize, Deserialize, ToSchema)]
+pub struct GapList {
+    /// The gaps, oldest first.
+    pub gaps: Vec<Gap>,
+    /// The time before which events are no longer kept, if the period reaches past it.
+    pub removed_before: Option<Timestamp>,
+}
+
+pub(crate) fn gap_list(
+    store: &mut HistoryStore,
+    scope: &TenantScope,
+    filter: &Filter,
+) -> ApiResult<GapList> {
+    let outages = store.gaps(filter.since.unwrap_or(0), filter.until.unwrap_or(u64::MAX))?;
+    let removed = store.removed_period(filter)?;
+    Ok(GapList {
+        gaps: omissions(&outages, removed, filter, scope).0,
+        removed_before: removed.map(|period| Timestamp(period.before)),
+    })
 }
 
 /// Everything that is stored about an event.
@@ -300,6 +345,9 @@ pub struct Timeline {
     pub tenant: String,
     /// The source's name.
     pub source: String,
+    /// The `ce-id`, or nothing for a delivery that was not authenticated.
+    #[serde(default)]
+    pub id: String,
     /// Missing if only duplicates or rejections are stored.
     pub event: Option<Event>,
     /// Missing if the source has `store_bodies = false`.
@@ -392,32 +440,6 @@ impl TimelineEntry {
     }
 }
 
-/// A request that the gateway did not accept. Only a sample is stored during a flood.
-#[derive(Serialize, Deserialize, ToSchema)]
-pub struct RejectedDelivery {
-    /// The id that the sender received in the `hookgate-delivery` header.
-    pub delivery: String,
-    /// The time of arrival.
-    pub received_at: Timestamp,
-    /// The IP address from which the delivery came.
-    pub sender: Option<String>,
-    /// Empty, like `source`, if the path matched no source.
-    pub tenant: String,
-    /// The source's name.
-    pub source: String,
-    /// The HTTP status of the response.
-    pub status: u64,
-    /// The class of the cause.
-    pub kind: String,
-    /// The cause. A tenant token does not see the causes of server errors.
-    pub reason: Option<String>,
-    /// The change to the source that would make the signature match.
-    pub hint: Option<String>,
-    /// The other results of the diagnosis: `url`, `encoding`, `has_headers`, `near` and `odd_secret`, as in the log. A tenant
-    /// token does not see the last two.
-    pub diagnosis: BTreeMap<String, String>,
-}
-
 /// Returns the stored timeline of a delivery. Without one, the error says which events are no longer kept.
 fn find(
     store: &mut HistoryStore,
@@ -445,8 +467,38 @@ pub(crate) fn timeline(
     scope: &TenantScope,
     delivery: &str,
 ) -> ApiResult<Timeline> {
+    Ok(visible_timeline(find(store, scope, delivery)?, scope))
+}
+
+/// The events that have an id.
+#[derive(Serialize, Deserialize, ToSchema)]
+pub struct TimelineList {
+    /// The timelines of the newest 20.
+    pub items: Vec<Timeline>,
+    /// The number of all of them.
+    pub total: usize,
+}
+
+pub(crate) fn timelines(
+    store: &mut HistoryStore,
+    scope: &TenantScope,
+    id: &str,
+    source: Option<String>,
+) -> ApiResult<TimelineList> {
+    let within = Filter {
+        source,
+        ..whole_scope(scope)
+    };
+    let (found, total) = store.timelines(id, &within, history::MAX_TIMELINES)?;
+    let convert = |timeline| visible_timeline(timeline, scope);
+    Ok(TimelineList {
+        items: found.into_iter().map(convert).collect(),
+        total,
+    })
+}
+
+fn visible_timeline(mut timeline: history::Timeline, scope: &TenantScope) -> Timeline {
     let visible = scope.visible();
-    let mut timeline = find(store, scope, delivery)?;
     if let Some(visible) = &visible {
         (timeline.entries).retain(|entry| {
             entry
@@ -455,7 +507,8 @@ pub(crate) fn timeline(
                 .is_none_or(|name| visible.contains(name))
         });
     }
-    Ok(Timeline {
+    Timeline {
+        id: timeline.id,
         tenant: tenant_name(&timeline.source),
         source: source_name(&timeline.source),
         event: timeline
@@ -466,8 +519,8 @@ pub(crate) fn timeline(
             .map(|entry| TimelineEntry::new(entry, scope))
             .collect(),
         waiting: Vec::new(),
-        gaps: gaps(&timeline.gaps),
-    })
+        gaps: gaps(&timeline.gaps, scope),
+    }
 }
 
 /// Returns the latest events, newest first.
@@ -563,43 +616,4 @@ fn without_credentials(mut message: Message, shown: &history::Payload) -> EventM
         deduplication_id: message.deduplication_id,
         group_id: message.group_id,
     }
-}
-
-pub(crate) fn rejections(
-    store: &mut HistoryStore,
-    scope: &TenantScope,
-    source: Option<&str>,
-    (after, limit): (Option<Uuid>, usize),
-) -> ApiResult<Vec<RejectedDelivery>> {
-    let found =
-        store.tenant_rejections(scope.only(), source, after.unwrap_or(Uuid::max()), limit)?;
-    let convert = |stored: &Value| {
-        let text = |pointer| Some(stored.pointer(pointer)?.as_str()?.to_owned());
-        let status = stored["status"].as_u64().unwrap_or_default();
-        let source = text("/source").unwrap_or_default();
-        let fields = ["url", "encoding", "has_headers", "near", "odd_secret"];
-        let shown = fields
-            .into_iter()
-            .take(if scope.is_restricted() { 3 } else { 5 });
-        RejectedDelivery {
-            diagnosis: shown
-                .filter_map(|field| {
-                    Some((
-                        field.to_owned(),
-                        stored["explanation"][field].as_str()?.to_owned(),
-                    ))
-                })
-                .collect(),
-            tenant: tenant_name(&source),
-            delivery: text("/delivery").unwrap_or_default(),
-            received_at: Timestamp(stored["received_at"].as_u64().unwrap_or_default()),
-            source: source_name(&source),
-            status,
-            sender: text("/sender"),
-            kind: text("/kind").unwrap_or_default(),
-            reason: text("/reason").filter(|_| status < 500 || !scope.is_restricted()),
-            hint: text("/explanation/would_fit"),
-        }
-    };
-    Ok(found.iter().map(convert).collect())
 }

@@ -24,8 +24,8 @@ const MAX_UNFINISHED: usize = 3;
 /// The time after which a preview stops counting.
 const COUNT_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The maximum number of stopped keys that a job shows.
-const MAX_FAILURES: u64 = 20;
+/// The default number of stopped keys that a job shows.
+pub(crate) const DEFAULT_FAILURES: u64 = 20;
 
 /// A request to send past events again.
 #[derive(Deserialize, ToSchema)]
@@ -64,6 +64,10 @@ pub struct ReplayPreview {
     pub events: u64,
     /// The number of them that cannot be sent, because their bodies are not stored.
     pub without_body: u64,
+    /// The number of them that are still queued, waiting or parked, and may arrive twice. A tenant token does not see it.
+    pub still_live: Option<u64>,
+    /// The number of them that have been dropped for any destination. A tenant token does not see it.
+    pub dropped: Option<u64>,
     /// False if there are more events than could be counted in 5 seconds.
     pub is_complete: bool,
     /// The periods for which the history may be incomplete.
@@ -90,6 +94,8 @@ pub struct Replay {
     pub created_by: String,
     /// The reason that the creator gave.
     pub reason: String,
+    /// The tenant whose events the job selects. Missing for a job across tenants.
+    pub tenant: Option<String>,
     /// The selection of events.
     pub filter: EventFilter,
     /// The destination. Without one, the current routes apply.
@@ -107,9 +113,11 @@ pub struct Replay {
     pub waiting_for: Vec<String>,
     /// The time at which the job was cancelled.
     pub cancelled_at: Option<Timestamp>,
+    /// Who cancelled the job. A tenant token does not see it.
+    pub cancelled_by: Option<String>,
     /// The time at which the job ended.
     pub finished_at: Option<Timestamp>,
-    /// Up to 20 of the events at which the job has stopped a key. A list of jobs omits them.
+    /// The first events at which the job has stopped a key. A list of jobs omits them.
     pub failures: Option<Vec<ReplayFailure>>,
     /// The gaps in the period of the filter. A list of jobs omits them.
     pub gaps: Option<Vec<Gap>>,
@@ -130,12 +138,15 @@ pub struct ReplayFailure {
 }
 
 impl Replay {
-    fn new(job: history::Replay, now: u64) -> Self {
+    fn new(job: history::Replay, scope: &TenantScope, now: u64) -> Self {
         let count =
             |outcome: ReplayOutcome| (outcome.name().to_owned(), job.progress.counts.get(outcome));
+        let state = job.state(now);
+        let (cancelled_at, cancelled_by) = job.cancelled.clone().unzip();
         Self {
             id: job.id,
-            state: job.state(now).name().into(),
+            state: state.name().into(),
+            tenant: job.request.filter.tenant.clone(),
             counts: ReplayOutcome::ALL.map(count).into(),
             created_at: Timestamp(job.created_at),
             created_by: job.request.who,
@@ -146,7 +157,8 @@ impl Replay {
             new_key: job.request.new_key,
             total: job.progress.total,
             waiting_for: job.progress.waiting_for,
-            cancelled_at: job.cancelled.map(|(at, _)| Timestamp(at)),
+            cancelled_at: cancelled_at.map(Timestamp),
+            cancelled_by: cancelled_by.filter(|_| !scope.is_restricted()),
             finished_at: job.finished_at.map(Timestamp),
             failures: None,
             gaps: None,
@@ -169,7 +181,7 @@ fn count_pages(
     Ok(true)
 }
 
-/// The jobs of one tenant, at one time.
+/// The jobs of one tenant or of all, at one time.
 pub(crate) struct TenantReplays<'a> {
     pub store: &'a mut HistoryStore,
     pub scope: &'a TenantScope,
@@ -178,7 +190,8 @@ pub(crate) struct TenantReplays<'a> {
 
 impl TenantReplays<'_> {
     fn is_visible(&self, job: &history::Replay) -> bool {
-        job.request.filter.tenant.as_ref() == Some(&self.scope.tenant)
+        let tenant = job.request.filter.tenant.as_deref();
+        self.scope.only().is_none_or(|only| tenant == Some(only))
             && (job.request.by_tenant || !self.scope.is_restricted())
     }
 
@@ -189,6 +202,7 @@ impl TenantReplays<'_> {
             &self.store.gaps(from, to)?,
             self.store.removed_period(filter)?,
             filter,
+            self.scope,
         ))
     }
 
@@ -282,6 +296,8 @@ impl TenantReplays<'_> {
         let filter = request.selection();
         let mut events = 0_u64;
         let mut with_body = 0_u64;
+        let mut still_live = 0_u64;
+        let mut dropped = 0_u64;
         let mut after = None;
         let is_complete = count_pages(clock, || {
             let page = self
@@ -290,6 +306,10 @@ impl TenantReplays<'_> {
             let keys: Vec<_> = page.events.iter().map(|event| event.delivery).collect();
             events += keys.len() as u64;
             with_body += self.store.count_payloads(&keys)? as u64;
+            for event in &page.events {
+                still_live += u64::from(event.is_live());
+                dropped += u64::from(event.is_dropped());
+            }
             after = page.next;
             Ok(after.is_some())
         })?;
@@ -298,6 +318,8 @@ impl TenantReplays<'_> {
         Ok(ReplayPreview {
             events,
             without_body: events - with_body,
+            still_live: (!self.scope.is_restricted()).then_some(still_live),
+            dropped: (!self.scope.is_restricted()).then_some(dropped),
             is_complete,
             gaps,
             since: request.filter.since.map(Timestamp),
@@ -307,20 +329,24 @@ impl TenantReplays<'_> {
     }
 
     pub fn create(&mut self, request: &ReplayRequest) -> ApiResult<Replay> {
-        let id = self.store.create_tenant_replay(request, self.now)?;
-        self.get(id)
+        let id = match self.scope.only() {
+            Some(_) => self.store.create_tenant_replay(request, self.now)?,
+            None => self.store.create_replay(request, self.now)?,
+        };
+        self.get(id, DEFAULT_FAILURES)
     }
 
     /// Returns up to `limit` jobs whose ids are below `before`, newest first.
     pub fn list(&mut self, mut before: u64, limit: usize) -> ApiResult<Vec<Replay>> {
         let mut found = Vec::new();
         while found.len() < limit {
-            let page = self
-                .store
-                .tenant_replays(&self.scope.tenant, before, MAX_PAGE as u64)?;
+            let page = match self.scope.only() {
+                Some(tenant) => self.store.tenant_replays(tenant, before, MAX_PAGE as u64)?,
+                None => self.store.replays_before(before, MAX_PAGE as u64)?,
+            };
             let next = page.get(MAX_PAGE - 1).map(|last| last.id);
             let visible = page.into_iter().filter(|job| self.is_visible(job));
-            found.extend(visible.map(|job| Replay::new(job, self.now)));
+            found.extend(visible.map(|job| Replay::new(job, self.scope, self.now)));
             let Some(next) = next else { break };
             before = next;
         }
@@ -333,10 +359,10 @@ impl TenantReplays<'_> {
         job.ok_or_else(|| ApiError::not_found("replay"))
     }
 
-    pub fn get(&mut self, id: u64) -> ApiResult<Replay> {
+    pub fn get(&mut self, id: u64, max_failures: u64) -> ApiResult<Replay> {
         let job = self.find(id)?;
         let visible = self.scope.visible();
-        let failures = self.store.replay_failures(id, MAX_FAILURES)?.into_iter();
+        let failures = self.store.replay_failures(id, max_failures)?.into_iter();
         let failures = failures.map(|failure| ReplayFailure {
             destination: failure.destination,
             event: Event::new(failure.event, visible.as_deref()),
@@ -350,7 +376,7 @@ impl TenantReplays<'_> {
             failures: Some(failures.collect()),
             gaps: Some(gaps),
             warnings,
-            ..Replay::new(job, self.now)
+            ..Replay::new(job, self.scope, self.now)
         })
     }
 

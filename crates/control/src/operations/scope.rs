@@ -6,6 +6,7 @@ use hookgate_history::held_backlog;
 
 use super::Control;
 use super::call::ManagedBy;
+use super::restrictions::check_for_tenant;
 use crate::access::{Actor, Role};
 use crate::host::ControlSettings;
 use crate::model::document::{TenantConfig, TenantDocument};
@@ -79,6 +80,14 @@ impl TenantScope {
     /// Returns whether the tenant has a source.
     pub fn has_source(&self, name: &str) -> bool {
         self.document.sources.contains_key(name)
+    }
+
+    /// Returns whether the token could replace the secrets of one of the tenant's sources, or is not a tenant token.
+    pub fn may_change_source(&self, name: &str) -> bool {
+        let is_own = |source| check_for_tenant(source, &self.document).is_ok();
+        !self.is_restricted()
+            || (self.managed_by == ManagedBy::Api
+                && self.document.sources.get(name).is_some_and(is_own))
     }
 
     /// Returns whether the token sees only the tenant's own destinations.

@@ -1,5 +1,6 @@
 //! Searches a tenant's events. Ids, keys and the fields in `search` have indexes. Other text is found by reading the events.
 
+use std::collections::HashMap;
 use std::time::Duration;
 
 use hookgate_history::{EventSummary, Filter, HistoryStore, MAX_PAGE, Order, Page};
@@ -17,8 +18,23 @@ use crate::problem::{ApiError, ApiResult, Finding};
 /// The time after which a request stops reading events.
 const SCAN_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The total size of the bodies that are read at once, unless one body is larger.
-const BATCH_BYTES: u64 = 4 << 20;
+/// The order of a list of events.
+#[derive(Clone, Copy, PartialEq, Eq, Deserialize, ToSchema)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum EventOrder {
+    Newest,
+    Oldest,
+}
+
+/// The form of a page of events.
+#[derive(Clone, Copy, Deserialize, utoipa::IntoParams)]
+#[into_params(parameter_in = Query)]
+pub(crate) struct PageOptions {
+    /// The events that come first. Default `newest`, which is the only order for `q` and `text`.
+    order: Option<EventOrder>,
+    /// Whether each event has its `request`. A page then ends after about 4 MiB of bodies.
+    requests: Option<bool>,
+}
 
 /// One page of events.
 #[derive(Serialize, ToSchema)]
@@ -28,6 +44,8 @@ pub(crate) struct EventList {
     next: Option<String>,
     /// The gaps in the period of this page.
     gaps: Vec<Gap>,
+    /// The time before which events are no longer kept, if the period of this page reaches past it.
+    removed_before: Option<Timestamp>,
     /// Set if the page was searched for text.
     #[serde(skip_serializing_if = "Option::is_none")]
     scan: Option<TextScan>,
@@ -109,7 +127,7 @@ impl Scanner<'_> {
             let mut rest = &page.events[..];
             while !rest.is_empty() {
                 let batch;
-                (batch, rest) = rest.split_at(batch_length(rest));
+                (batch, rest) = rest.split_at(Page::batch_length(rest));
                 for (event, is_match) in batch.iter().zip(self.matches(batch)?) {
                     scan.events += 1;
                     scan.oldest = Some(Timestamp(event.received_at));
@@ -129,16 +147,6 @@ impl Scanner<'_> {
             }
         }
     }
-}
-
-/// Returns how many of the events fit in a batch, and at least one.
-fn batch_length(events: &[EventSummary]) -> usize {
-    let mut bytes = 0;
-    let fitting = events.iter().take_while(|event| {
-        bytes += event.body_bytes;
-        bytes <= BATCH_BYTES
-    });
-    fitting.count().max(1)
 }
 
 /// Returns `filter`, limited to the events that have `value` as an id or as their ordering key, unless there are none.
@@ -197,6 +205,7 @@ pub(crate) fn search(
     scope: &TenantScope,
     mut filter: EventFilter,
     (after, limit): (Option<Uuid>, usize),
+    options: PageOptions,
     clock: &dyn Clock,
 ) -> ApiResult<EventList> {
     let now = clock.wall_ms();
@@ -209,6 +218,16 @@ pub(crate) fn search(
     if any.is_some() && text.is_some() {
         return Err(ApiError::invalid("text", "set either `q` or `text`"));
     }
+    let order = match options.order {
+        None | Some(EventOrder::Newest) => Order::NewestFirst,
+        Some(EventOrder::Oldest) if any.is_none() && text.is_none() => Order::OldestFirst,
+        Some(EventOrder::Oldest) => {
+            return Err(ApiError::invalid(
+                "order",
+                "`q` and `text` find the newest events first",
+            ));
+        }
+    };
     let mut filter = filter.restrict_to(scope, now)?;
     if let Some(value) = any {
         match by_index(store, scope, &filter, &value)? {
@@ -216,7 +235,7 @@ pub(crate) fn search(
             None => text = Some(value),
         }
     }
-    let (page, scan) = if let Some(text) = text {
+    let (mut page, scan) = if let Some(text) = text {
         let mut scanner = Scanner {
             store,
             text: text.to_lowercase(),
@@ -225,21 +244,23 @@ pub(crate) fn search(
         let (page, scan) = scanner.run(&filter, after, limit)?;
         (page, Some(scan))
     } else {
-        (
-            store.search(&filter, Order::NewestFirst, after, limit)?,
-            None,
-        )
+        (store.search(&filter, order, after, limit)?, None)
     };
-    let (gaps, removal) = omissions(&page.gaps, page.removed, &filter);
+    let (gaps, removal) = omissions(&page.gaps, page.removed, &filter, scope);
     warnings.extend(removal);
     warnings.extend((page.events.is_empty() && !filter.fields.is_empty()).then(unindexed_field));
     let visible = scope.visible();
+    let mut payloads = match options.requests {
+        Some(true) => store.payloads(&page.limit_to_batch())?,
+        _ => HashMap::new(),
+    };
+    let convert = |event: EventSummary| Event {
+        request: payloads.remove(&event.delivery).map(Into::into),
+        ..Event::new(event, visible.as_deref())
+    };
     Ok(EventList {
-        items: page
-            .events
-            .into_iter()
-            .map(|event| Event::new(event, visible.as_deref()))
-            .collect(),
+        items: page.events.into_iter().map(convert).collect(),
+        removed_before: page.removed.map(|period| Timestamp(period.before)),
         next: page.next.map(|next| next.to_string()),
         gaps,
         scan,

@@ -20,6 +20,7 @@ const RULES: &str = "
     put tenants/{tenant}/sources/{name} o
     delete tenants/{tenant}/sources/{name} o
     put tenants/{tenant}/sources/{name}/secrets/{secret} o
+    post tenants/{tenant}/sources/{name}/test o
     get tenants/{tenant}/destinations vo
     get tenants/{tenant}/destinations/{name} vo
     put tenants/{tenant}/destinations/{name} o
@@ -43,6 +44,8 @@ const RULES: &str = "
     get tenants/{tenant}/deliveries/{delivery} vo
     get tenants/{tenant}/deliveries/{delivery}/message vo
     get tenants/{tenant}/deliveries/{delivery}/preview vo
+    get tenants/{tenant}/timelines vo
+    get tenants/{tenant}/gaps vo
     get tenants/{tenant}/rejections vo
     get tenants/{tenant}/replays vo
     post tenants/{tenant}/replays o
@@ -67,7 +70,18 @@ const RULES: &str = "
     get events v
     get deliveries/{delivery} v
     get rejections v
+    get timelines v
+    get gaps v
+    post erasures
+    get claims v
+    post claims/forget
+    get replays v
+    post replays
+    get replays/{replay} v
+    post replays/{replay}/cancel
     get parked v
+    post parked
+    get parked/audit v
     get plugins v
     get plugins/{plugin} v
     put plugins/{plugin}
@@ -79,6 +93,28 @@ const RULES: &str = "
     get audit v
     get encryption-keys v
     post encryption-keys/reencrypt";
+
+/// Returns a query and a body with which a route succeeds, and changes nothing.
+fn valid_input(route: &str) -> (&'static str, Value) {
+    let query = match route {
+        "get claims" => "?event=acme/x/1",
+        _ if route.ends_with("timelines") => "?id=1",
+        _ if route.starts_with("get ") => "",
+        _ => "?dry_run=true",
+    };
+    let body = match route {
+        "post tokens" => json!({ "name": "n", "role": "viewer" }),
+        "put tenants/{tenant}/queue" => json!({ "name": "large" }),
+        "post tenants/{tenant}/replays" => json!({ "filter": {}, "to": "x" }),
+        "post replays" => json!({ "filter": {} }),
+        "post tenants/{tenant}/parked" | "post parked" => json!({ "action": "drop", "filter": {} }),
+        "post erasures" => json!({ "tenant": "acme", "all": true }),
+        "post claims/forget" => json!({ "event": "acme/x/1" }),
+        _ if route.ends_with("{secret}") => json!({ "value": "v", "overlap": "0s" }),
+        _ => json!({}),
+    };
+    (query, body)
+}
 
 #[test]
 fn every_route_admits_exactly_the_tokens_of_its_rule() {
@@ -126,18 +162,8 @@ fn every_route_admits_exactly_the_tokens_of_its_rule() {
             ] {
                 target = target.replace(name, value);
             }
-            let line = format!(
-                "{method} {target}{}",
-                if method == "GET" { "" } else { "?dry_run=true" }
-            );
-            let body = match route.as_str() {
-                "post tokens" => json!({ "name": "n", "role": "viewer" }),
-                "put tenants/{tenant}/queue" => json!({ "name": "large" }),
-                "post tenants/{tenant}/replays" => replay.clone(),
-                "post tenants/{tenant}/parked" => json!({ "action": "drop", "filter": {} }),
-                _ if route.ends_with("{secret}") => json!({ "value": "v", "overlap": "0s" }),
-                _ => json!({}),
-            };
+            let (query, body) = valid_input(&route);
+            let line = format!("{method} {target}{query}");
             for (letter, token) in [('a', &admin), ('v', &viewer), ('o', &owner), ('t', &other)] {
                 let expected = match letter {
                     _ if letter == 'a' || allowed.contains(letter) => 200..=204,
@@ -316,6 +342,30 @@ fn a_tenant_token_neither_sees_nor_changes_the_settings_of_an_admin() {
         "PUT tenants/acme/destinations/warehouse",
         &json!({}),
         409,
+    );
+}
+
+#[test]
+fn a_tenant_token_sends_no_test_event_with_a_secret_that_it_cannot_replace() {
+    let site = Site::sqlite();
+    let process = site.start();
+    let token = process.tenant("acme");
+    let by_admin = json!({ "secrets": { "secret": [{ "reference": "env:KEY" }] } });
+    process.admin("PUT tenants/acme/sources/admins", &by_admin, 201);
+    process.admin("PUT tenants/acme/sources/own", &source("a secret"), 201);
+    for (name, status) in [("admins", 403), ("own", 200), ("missing", 404)] {
+        process.expect(
+            &token,
+            &format!("POST tenants/acme/sources/{name}/test"),
+            &json!({}),
+            status,
+        );
+    }
+    process.admin("POST tenants/acme/sources/admins/test", &json!({}), 200);
+    process.admin(
+        "POST tenants/acme/sources/own/test",
+        &json!({ "id": "{signature}" }),
+        422,
     );
 }
 

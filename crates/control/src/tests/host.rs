@@ -141,6 +141,21 @@ impl PluginHost for TestHost {
 }
 
 #[async_trait::async_trait]
+impl IngestHost for TestHost {
+    async fn send_test_event(&self, _: TestEvent) -> Result<TestDelivery, TestEventError> {
+        Ok(TestDelivery::default())
+    }
+
+    fn claim_key(&self, event: &str) -> Option<String> {
+        Some(event.into())
+    }
+
+    async fn claim(&self, _: &str, _: bool) -> Result<EventClaim, String> {
+        Ok(EventClaim::default())
+    }
+}
+
+#[async_trait::async_trait]
 impl DeliveryHost for TestHost {
     async fn destination_status(&self, name: &str) -> Result<DestinationStatus, DeliveryError> {
         Ok(DestinationStatus {
@@ -237,8 +252,12 @@ impl DeliveryHost for TestHost {
         }
         tokio::time::sleep(Duration::from_millis(100)).await;
         Ok(ParkedPage {
-            items: Vec::new(),
             next: Some("~foreign".into()),
+            ..ParkedPage::default()
         })
+    }
+
+    async fn parked_audit(&self, _: usize) -> Result<Vec<Value>, DeliveryError> {
+        Ok(Vec::new())
     }
 }

@@ -49,6 +49,25 @@ fn delete(
 }
 
 impl HistoryStore {
+    /// Erases the events with this id, or else everything of the filter's tenant. Returns the number of events, which a dry
+    /// run only counts. Only the tenant and the source of `within` apply.
+    pub fn erase(
+        &mut self,
+        id: Option<&str>,
+        within: &Filter,
+        is_dry_run: bool,
+        now: u64,
+        progress: impl FnMut(u64),
+    ) -> Result<u64> {
+        match (id, &within.tenant, is_dry_run) {
+            (Some(id), _, true) => Ok(self.timelines(id, within, 0)?.1 as u64),
+            (Some(id), _, false) => self.erase_event(id, within, now),
+            (None, Some(tenant), true) => self.count_events(&Filter::for_tenant(tenant)),
+            (None, Some(tenant), false) => self.erase_tenant(tenant, now, progress),
+            (None, None, _) => Ok(0),
+        }
+    }
+
     /// Erases the events that [`Self::timelines`] finds, with their deliveries, attempts and notifications. Returns their number.
     pub fn erase_event(&mut self, id: &str, within: &Filter, now: u64) -> Result<u64> {
         let mut erased = 0;

@@ -4,7 +4,7 @@ use serde_json::Value as Json;
 use uuid::Uuid;
 
 use super::HistoryStore;
-use crate::database::{Access, Row, Value, row};
+use crate::database::{Access, Value, like_pattern};
 use crate::error::{HistoryError, Result};
 
 /// Selects rejections. A rejection must match every condition that is set.
@@ -12,47 +12,78 @@ use crate::error::{HistoryError, Result};
 pub struct RejectionFilter {
     /// The delivery's id.
     pub delivery: Option<Uuid>,
-    /// The source as `TENANT/SOURCE`.
+    /// The tenant's name.
+    pub tenant: Option<String>,
+    /// The source as `TENANT/SOURCE`, or only its name. `*` matches any text.
     pub source: Option<String>,
     /// The HTTP status.
     pub status: Option<u16>,
 }
 
-fn parse(row: &Row) -> Result<Json> {
-    serde_json::from_slice(row.bytes(0)?).map_err(|_| HistoryError::Damaged)
+impl RejectionFilter {
+    /// Returns [`Self::source`] as a pattern for `TENANT/SOURCE`.
+    pub fn source_pattern(&self) -> Option<String> {
+        let source = self.source.as_ref()?;
+        Some(if source.contains('/') {
+            source.clone()
+        } else {
+            format!("{}/{source}", self.tenant.as_deref().unwrap_or("*"))
+        })
+    }
+
+    /// Returns the end of a statement that selects the matching rejections before the delivery `end`, and its parameters.
+    fn sql(&self, end: Uuid) -> (String, Vec<Value>) {
+        let mut conditions: Vec<(&str, &str, Value)> = vec![("delivery <", "", end.into())];
+        conditions.extend(self.delivery.map(|id| ("delivery =", "", id.into())));
+        conditions.extend(
+            self.status
+                .map(|status| ("status =", "", i64::from(status).into())),
+        );
+        if let Some(tenant) = self.tenant.as_deref() {
+            // The index has the source, but not the tenant. `0` is the character after `/`.
+            conditions.extend([
+                ("source >=", "", format!("{tenant}/").as_str().into()),
+                ("source <", "", format!("{tenant}0").as_str().into()),
+                ("tenant =", "", tenant.into()),
+            ]);
+        }
+        conditions.extend(self.source_pattern().map(|pattern| {
+            if pattern.contains('*') {
+                ("source LIKE", " ESCAPE '!'", like_pattern(&pattern))
+            } else {
+                ("source =", "", pattern.as_str().into())
+            }
+        }));
+        let text: String = (conditions.iter().zip(1..))
+            .map(|((before, after, _), n)| format!(" AND {before} ${n}{after}"))
+            .collect();
+        (
+            format!("FROM {{deliveries}} WHERE status >= 400{text}"),
+            conditions.into_iter().map(|(_, _, value)| value).collect(),
+        )
+    }
 }
 
 impl HistoryStore {
-    /// Returns up to `limit` of a tenant's rejections whose delivery ids are below `before`, newest first. `source` is the
-    /// name of one of its sources. Without a tenant, all rejections are included, and `source` is `TENANT/SOURCE`.
-    pub fn tenant_rejections(
+    /// Returns up to `limit` matching rejections whose delivery ids are below `before`, newest first, as the gateway
+    /// recorded them.
+    pub fn rejections(
         &mut self,
-        tenant: Option<&str>,
-        source: Option<&str>,
+        filter: &RejectionFilter,
         before: Uuid,
         limit: usize,
     ) -> Result<Vec<Json>> {
-        // The index has the source, but not the tenant. `0` is the character after `/`.
-        let (low, high) = match (tenant, source) {
-            (Some(tenant), Some(source)) => {
-                (format!("{tenant}/{source}"), format!("{tenant}/{source}"))
-            }
-            (Some(tenant), None) => (format!("{tenant}/"), format!("{tenant}0")),
-            (None, Some(source)) => (source.to_owned(), source.to_owned()),
-            (None, None) => (String::new(), char::MAX.to_string()),
-        };
         self.transact(Access::Read, |database, partitions| {
             let mut found = Vec::new();
             for partition in partitions.between(Uuid::nil(), before).iter().rev() {
-                let end = before.min(partitions.end_key(*partition));
-                let parameters = row![end, &*low, &*high, tenant.unwrap_or_default()];
-                let sql = format!(
-                    "SELECT rejection FROM {{deliveries}} WHERE status >= 400 AND delivery < $1 AND source BETWEEN $2 AND $3
-                     AND $4 IN ('', tenant) ORDER BY delivery DESC LIMIT {}",
-                    limit - found.len()
-                );
-                for row in database.query(partition.scope(), &sql, &parameters.0)? {
-                    found.push(parse(&row)?);
+                let (matching, parameters) = filter.sql(before.min(partitions.end_key(*partition)));
+                let wanted = u32::try_from(limit - found.len()).unwrap_or(u32::MAX);
+                let sql =
+                    format!("SELECT rejection {matching} ORDER BY delivery DESC LIMIT {wanted}");
+                for row in database.query(partition.scope(), &sql, &parameters)? {
+                    found.push(
+                        serde_json::from_slice(row.bytes(0)?).map_err(|_| HistoryError::Damaged)?,
+                    );
                 }
                 if found.len() == limit {
                     break;
@@ -62,57 +93,18 @@ impl HistoryStore {
         })
     }
 
-    /// Returns the newest `limit` matching rejections as the gateway recorded them, and the number of all matches.
-    pub fn rejections(
-        &mut self,
-        filter: &RejectionFilter,
-        limit: usize,
-    ) -> Result<(Vec<Json>, u64)> {
-        let filters = [
-            ("delivery", filter.delivery.map(Value::from)),
-            ("source", filter.source.as_deref().map(Value::from)),
-            (
-                "status",
-                filter.status.map(|status| i64::from(status).into()),
-            ),
-        ];
-        let (columns, parameters): (Vec<_>, Vec<_>) = filters
-            .into_iter()
-            .filter_map(|(column, value)| Some((column, value?)))
-            .unzip();
-        let conditions: String = columns
-            .iter()
-            .zip(1..)
-            .map(|(column, n)| format!(" AND {column} = ${n}"))
-            .collect();
-        let matching = format!(
-            "FROM {{deliveries}} WHERE status >= 400{conditions} AND delivery < ${}",
-            parameters.len() + 1
-        );
+    /// Returns the number of matching rejections.
+    pub fn count_rejections(&mut self, filter: &RejectionFilter) -> Result<u64> {
         self.transact(Access::Read, |database, partitions| {
-            let mut found = Vec::new();
             let mut total = 0;
-            for partition in partitions.all().iter().rev() {
-                let mut parameters = parameters.clone();
-                parameters.push(partitions.end_key(*partition).into());
-                let count = database.query(
-                    partition.scope(),
-                    &format!("SELECT count(*) {matching}"),
-                    &parameters,
-                )?;
-                let count: usize = count.first().ok_or(HistoryError::Damaged)?.unsigned(0)?;
-                total += count as u64;
-                let wanted = count.min(limit - found.len());
-                if wanted > 0 {
-                    let sql = format!(
-                        "SELECT rejection {matching} ORDER BY delivery DESC LIMIT {wanted}"
-                    );
-                    for row in database.query(partition.scope(), &sql, &parameters)? {
-                        found.push(parse(&row)?);
-                    }
-                }
+            for partition in partitions.all() {
+                let (matching, parameters) = filter.sql(partitions.end_key(*partition));
+                let sql = format!("SELECT count(*) {matching}");
+                let rows = database.query(partition.scope(), &sql, &parameters)?;
+                let count: u64 = rows.first().ok_or(HistoryError::Damaged)?.unsigned(0)?;
+                total += count;
             }
-            Ok((found, total))
+            Ok(total)
         })
     }
 }

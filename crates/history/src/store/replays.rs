@@ -176,7 +176,15 @@ impl HistoryStore {
 
     /// Returns the newest jobs, newest first.
     pub fn replays(&mut self, limit: u64) -> Result<Vec<Replay>> {
-        self.replays_where("id > 0 ORDER BY id DESC LIMIT $1", &[limit.into()])
+        self.replays_before(u64::MAX, limit)
+    }
+
+    /// Returns up to `limit` of the jobs whose ids are below `before`, newest first.
+    pub fn replays_before(&mut self, before: u64, limit: u64) -> Result<Vec<Replay>> {
+        self.replays_where(
+            "id > 0 AND id < $1 ORDER BY id DESC LIMIT $2",
+            &row![before, limit].0,
+        )
     }
 
     /// Returns up to `limit` of the jobs whose filter names a tenant and whose ids are below `before`, newest first.

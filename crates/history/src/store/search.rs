@@ -14,7 +14,8 @@ use uuid::Uuid;
 use super::HistoryStore;
 use super::gaps::{self, Gap};
 use super::partitions::Partitions;
-use crate::database::{Access, Database, Row, Scope, Value, parameter_list, row};
+use super::rejections::RejectionFilter;
+use crate::database::{Access, Database, Row, Scope, Value, like_pattern, parameter_list, row};
 use crate::error::{HistoryError, Result};
 use crate::key;
 use crate::record::State;
@@ -101,6 +102,19 @@ pub struct EventSummary {
     pub destinations: BTreeMap<String, State>,
 }
 
+impl EventSummary {
+    /// Returns whether the event is still queued, waiting or parked.
+    pub fn is_live(&self) -> bool {
+        matches!(self.state, State::Queued | State::Waiting | State::Parked)
+    }
+
+    /// Returns whether the routes or an operator have dropped the event for any destination.
+    pub fn is_dropped(&self) -> bool {
+        let mut states = self.destinations.values().chain([&self.state]);
+        states.any(|state| *state == State::Dropped)
+    }
+}
+
 /// A part of a search's result.
 #[derive(Debug, Clone, Default, Serialize)]
 pub struct Page {
@@ -115,17 +129,31 @@ pub struct Page {
     pub removed: Option<RemovedPeriod>,
 }
 
+impl Page {
+    /// Returns how many of these events have bodies that can be read at once, and at least one.
+    pub fn batch_length(events: &[EventSummary]) -> usize {
+        const BATCH_BYTES: u64 = 4 << 20;
+        let mut bytes = 0;
+        let fitting = events.iter().take_while(|event| {
+            bytes += event.body_bytes;
+            bytes <= BATCH_BYTES
+        });
+        fitting.count().max(1)
+    }
+
+    /// Ends the page after the events whose bodies can be read at once. Returns their deliveries.
+    pub fn limit_to_batch(&mut self) -> Vec<Uuid> {
+        let length = Self::batch_length(&self.events);
+        if length < self.events.len() {
+            self.events.truncate(length);
+            self.next = self.events.last().map(|event| event.delivery);
+        }
+        self.events.iter().map(|event| event.delivery).collect()
+    }
+}
+
 /// An index, as its table and first column, and the value to find.
 type IndexEntry = (&'static str, &'static str, Value);
-
-/// Converts a pattern in which only `*` is special, for `LIKE` with the escape character `!`.
-fn like_pattern(pattern: &str) -> Value {
-    let escaped = pattern
-        .replace('!', "!!")
-        .replace('%', "!%")
-        .replace('_', "!_");
-    escaped.replace('*', "%").as_str().into()
-}
 
 impl Filter {
     /// Selects all events of a tenant.
@@ -482,6 +510,20 @@ impl HistoryStore {
         })
     }
 
+    /// Returns the number of matching events, by reading all of them.
+    pub fn count_events(&mut self, filter: &Filter) -> Result<u64> {
+        let mut count = 0;
+        let mut after = None;
+        loop {
+            let page = self.search(filter, Order::OldestFirst, after, MAX_PAGE)?;
+            count += page.events.len() as u64;
+            after = page.next;
+            if after.is_none() {
+                return Ok(count);
+            }
+        }
+    }
+
     /// Returns the names of the tenants that have events. This reads one index entry for each tenant and partition.
     pub fn tenant_names(&mut self) -> Result<BTreeSet<String>> {
         let sql = "WITH RECURSIVE found (owner_name) AS (
@@ -504,14 +546,16 @@ impl HistoryStore {
     pub fn has_seen(&mut self, tenant: &str) -> Result<bool> {
         let sql = "SELECT tenant FROM {health} WHERE tenant = $1 UNION ALL SELECT tenant FROM {erasures} WHERE tenant = $1 LIMIT 1";
         let filter = Filter::for_tenant(tenant);
+        let rejections = RejectionFilter {
+            tenant: Some(tenant.to_owned()),
+            ..RejectionFilter::default()
+        };
         Ok(!(self.read_activity(sql, &row![tenant])?.is_empty()
             && self
                 .search(&filter, Order::NewestFirst, None, 1)?
                 .events
                 .is_empty()
-            && self
-                .tenant_rejections(Some(tenant), None, Uuid::max(), 1)?
-                .is_empty()
+            && self.rejections(&rejections, Uuid::max(), 1)?.is_empty()
             && self.tenant_replays(tenant, u64::MAX, 1)?.is_empty()))
     }
 }

@@ -15,6 +15,9 @@ use crate::key;
 use crate::payload::{self, Payload};
 use crate::record::State;
 
+/// The maximum number of timelines that are shown for one id.
+pub const MAX_TIMELINES: usize = 20;
+
 const DELIVERIES: &str = "SELECT delivery, source, id, status, rejection FROM {deliveries}";
 
 /// An event's deliveries, attempts and changes of state.

@@ -179,11 +179,17 @@ contract! {
             store.maintain(RETENTION, START + 2 * day * DAY).unwrap();
         }
         let mut list = |filter: RejectionFilter| {
-            let (found, total) = store.rejections(&filter, 2).unwrap();
+            let found = store.rejections(&filter, Uuid::max(), 2).unwrap();
+            let total = store.count_rejections(&filter).unwrap();
             (found.iter().map(|rejection| rejection["after"].as_u64().unwrap()).collect::<Vec<_>>(), total)
         };
         assert_eq!(list(RejectionFilter::default()), (vec![4, 3], 3));
-        assert_eq!(list(RejectionFilter { source: Some("acme/orders".into()), status: Some(401), delivery: None }), (vec![1], 1));
+        assert_eq!(list(RejectionFilter { source: Some("acme/orders".into()), status: Some(401), ..RejectionFilter::default() }), (vec![1], 1));
+        for (tenant, source) in [(None, "orders"), (None, "a*/*s"), (Some("acme"), "orders"), (Some("acme"), "*/ord*")] {
+            let filter = RejectionFilter { tenant: tenant.map(Into::into), source: Some(source.into()), status: Some(401), delivery: None };
+            assert_eq!(list(filter.clone()).0.last(), Some(&1), "{filter:?}");
+            assert_eq!(list(RejectionFilter { tenant: Some("acm".into()), ..filter }), (vec![], 0));
+        }
         assert_eq!(list(RejectionFilter { delivery: Some(all[2].delivery), ..RejectionFilter::default() }), (vec![3], 1));
     }
 }

@@ -131,7 +131,7 @@ contract! {
         for (days, expected) in [(1, 9), (2, 6)] {
             store.trim(&limits, &*ManualClock::at(START + days * DAY + DAY / 2)).unwrap();
             assert_eq!(ids(&mut store, &Filter::default()).len(), expected);
-            assert_eq!(store.tenant_rejections(None, None, Uuid::max(), 99).unwrap().len(), expected);
+            assert_eq!(store.rejections(&RejectionFilter::default(), Uuid::max(), 99).unwrap().len(), expected);
         }
     }
 
@@ -165,8 +165,8 @@ contract! {
         store.execute(&format!("UPDATE {{partitions}} SET start = {START} WHERE start > 0"));
         store.write(&records).unwrap();
         assert_eq!(ids(&mut store, &Filter::default()), ["a"]);
-        assert_eq!(store.tenant_rejections(None, None, Uuid::max(), 9).unwrap().len(), 1);
-        assert_eq!(store.rejections(&RejectionFilter::default(), 9).unwrap().1, 1);
+        assert_eq!(store.rejections(&RejectionFilter::default(), Uuid::max(), 9).unwrap().len(), 1);
+        assert_eq!(store.count_rejections(&RejectionFilter::default()).unwrap(), 1);
         assert_eq!(store.erase_event("a", &Filter::default(), START + 20).unwrap(), 1);
         assert!(store.stored_payloads().is_empty());
     }

@@ -171,6 +171,6 @@ contract! {
         store.write(&[events[0].record(), Sample::new("later", 2001).record()]).unwrap();
         assert_eq!((progress, ids(&mut store, &Filter::default())), (vec![500, 600, 1100], vec!["foreign".into(), "later".into()]));
         assert_eq!(outline(&timelines(&mut store, "foreign")[0]), "received queued delivered");
-        assert!(store.rejections(&RejectionFilter::default(), 9).unwrap().1 == 0 && !is_on_disk(site, "erased-"));
+        assert!(store.count_rejections(&RejectionFilter::default()).unwrap() == 0 && !is_on_disk(site, "erased-"));
     }
 }

@@ -1,6 +1,8 @@
 //! Validates and runs the tenants of the management API, with this process's plugins, gateway and worker.
 
 mod delivery;
+mod ingest;
+mod parked;
 mod plugins;
 
 use std::collections::HashMap;

@@ -1,6 +1,6 @@
 //! The `parked` commands of both programs: parses the arguments and runs the resulting command on the parking store.
 
-mod credentials;
+pub(crate) mod credentials;
 pub(crate) mod payload;
 mod print;
 mod replay;
@@ -48,8 +48,19 @@ pub enum ParkedCommand<L: WorkerLocator> {
         events: Option<NonZeroUsize>,
     },
     /// Retry all events of the selected keys, in order. A key is unparked when it has no events left
-    Retry(RetryArgs<L>),
-    /// Stop a retry or a replay. The remaining events stay parked
+    Retry {
+        /// The keys to retry
+        #[command(flatten)]
+        paced: RetryArgs<L>,
+        /// Like --rate, for all keys together, per worker. --type, --since and --until then match any event of a key, by its
+        /// arrival
+        #[arg(long, value_name = "RATE", conflicts_with = "rate", value_parser = flag::rate)]
+        total_rate: Option<u32>,
+        /// Wait for the result, and exit with 1 if a key is parked again. The retry continues if this is interrupted
+        #[arg(long)]
+        wait: bool,
+    },
+    /// Stop a retry. The remaining events stay parked
     Stop(ChangeArgs<L>),
     /// Remove the failed event, or the failed item of a split event, from each selected key, and retry the rest
     Skip {
@@ -211,6 +222,17 @@ impl<L: WorkerLocator> RetryArgs<L> {
 }
 
 impl<L: WorkerLocator> ParkedCommand<L> {
+    fn selection(&self) -> Option<&Selection> {
+        match self {
+            Self::List(args) | Self::Show { look: args, .. } => Some(&args.which),
+            Self::Retry { paced, .. } | Self::Skip { paced, .. } | Self::Drop(paced) => {
+                Some(&paced.change.which)
+            }
+            Self::Stop(change) => Some(&change.which),
+            Self::Audit { .. } => None,
+        }
+    }
+
     /// Runs the command.
     pub fn run(&self, out: &mut dyn Write, err: &mut dyn Write) -> Result<(), CommandError> {
         let (common, mut command) = match self {
@@ -222,19 +244,24 @@ impl<L: WorkerLocator> ParkedCommand<L> {
                 &args.common,
                 args.command(CommandKind::Show, DEFAULT_SHOW_LIMIT, *events)?,
             ),
-            Self::Retry(paced) => paced.command(CommandKind::Retry, None)?,
+            Self::Retry {
+                paced,
+                total_rate,
+                wait,
+            } => {
+                let command = match total_rate {
+                    Some(rate) => paced.change.command(CommandKind::Replay, *rate, None)?,
+                    None => paced.change.command(CommandKind::Retry, paced.rate, None)?,
+                };
+                if *wait {
+                    return replay::retry_and_wait(&paced.change, command, out, err);
+                }
+                (&paced.change.common, command)
+            }
             Self::Stop(change) => (&change.common, change.command(CommandKind::Stop, 0, None)?),
             Self::Skip { paced, id, .. } => paced.command(CommandKind::Skip, id.clone())?,
             Self::Drop(paced) => paced.command(CommandKind::Drop, None)?,
             Self::Audit { limit, common } => return common.audit(limit.get(), out),
-        };
-        let selection = match self {
-            Self::List(args) | Self::Show { look: args, .. } => Some(&args.which),
-            Self::Retry(paced) | Self::Skip { paced, .. } | Self::Drop(paced) => {
-                Some(&paced.change.which)
-            }
-            Self::Stop(change) => Some(&change.which),
-            Self::Audit { .. } => None,
         };
         let unit = match self {
             Self::Skip {
@@ -245,7 +272,7 @@ impl<L: WorkerLocator> ParkedCommand<L> {
         // Close the store before printing, because a pager can block the output indefinitely.
         let mut result = runtime()?.block_on(async {
             let store = ParkingAccess::open(&common.config, command.changes()).await?;
-            let destination = match selection {
+            let destination = match self.selection() {
                 Some(selection) => selection.resolve(&mut command, &store, err).await?,
                 None => None,
             };

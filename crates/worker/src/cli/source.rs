@@ -1,9 +1,11 @@
 //! The command-line arguments that locate a command's configuration.
 
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use clap::Args;
 use hookgate_config::problem::Problems;
+use hookgate_delivery::parking::command::{Audit, Command, DetailedReport, SkipUnit};
 use hookgate_destinations::ConfiguredDestination;
 use hookgate_history::HistorySettings;
 use hookgate_net::forward::RequestMode;
@@ -118,8 +120,27 @@ impl ConfigSource {
     }
 }
 
+/// A parking store that another machine operates. The methods block.
+pub trait RemoteParking: Send + Sync {
+    /// Runs a command on one page of keys. The report's `next` need not be a key.
+    fn page(
+        &self,
+        command: &Command,
+        destination: Option<&str>,
+        unit: SkipUnit,
+    ) -> Result<DetailedReport, CommandError>;
+
+    /// Returns the newest audit records.
+    fn audit(&self, limit: usize) -> Result<Vec<Audit>, CommandError>;
+}
+
 /// The arguments with which a command finds a worker's parking store and admin listener. Each program has its own.
 pub trait WorkerLocator: Args + Sync {
+    /// Returns the parking store of a remote fleet, if the arguments ask for one.
+    fn remote_parking(&self) -> Result<Option<Arc<dyn RemoteParking>>, CommandError> {
+        Ok(None)
+    }
+
     /// Returns the location of the parking store, and `aws.proxy`.
     fn parking(&self) -> Result<(ParkingSettings, Option<Proxy>), CommandError>;
 

@@ -9,14 +9,14 @@ use std::sync::Arc;
 use file_backlog::DIGEST_PREFIX;
 use hookgate_delivery::clock::wall_ms;
 use hookgate_delivery::history::WorkerHistory;
-use hookgate_delivery::parking::ParkingError;
 use hookgate_delivery::parking::backlog::parked::ParkedScope;
 use hookgate_delivery::parking::backlog::settings::BacklogSettings;
 use hookgate_delivery::parking::backlog::store::BacklogStore;
 use hookgate_delivery::parking::command::{
-    Command, DetailedReport, KeyFilter, RelatedStores, SkipUnit, scope_of,
+    Audit, Command, DetailedReport, KeyFilter, RelatedStores, SkipUnit, scope_of,
 };
 use hookgate_delivery::parking::kept::KeptBodies;
+use hookgate_delivery::parking::{Parking as _, ParkingError};
 use hookgate_engine::notify::store::report_source;
 use hookgate_history::Recorder;
 use hookgate_net::proxy::Proxy;
@@ -147,13 +147,18 @@ impl ParkingHandle {
     /// Runs a command on one page of the keys of all tenants.
     pub async fn run(
         &self,
-        command: &Command,
+        (command, unit): (&Command, SkipUnit),
         destination: Option<&str>,
         history: Recorder,
     ) -> Result<DetailedReport, ParkingError> {
         let related = self.related(history);
         let scope = scope_of(destination);
-        Box::pin(command.page_in(&*self.0, scope, SkipUnit::Item, &related, wall_ms())).await
+        Box::pin(command.page_in(&*self.0, scope, unit, &related, wall_ms())).await
+    }
+
+    /// Returns the newest changes to parked keys.
+    pub async fn audit(&self, limit: usize) -> Result<Vec<Audit>, ParkingError> {
+        self.0.audit(limit).await
     }
 
     /// Returns whether a tenant has waiting events or a paused destination.
@@ -191,7 +196,7 @@ impl ParkingHandle {
     /// without a route.
     pub async fn run_for_tenant(
         &self,
-        command: Command,
+        (command, unit): (Command, SkipUnit),
         tenant: &str,
         destinations: Option<&[String]>,
         history: Recorder,
@@ -225,8 +230,7 @@ impl ParkingHandle {
                 prefix,
                 destinations,
             };
-            let page = Box::pin(rest.page_in(&*self.0, scope, SkipUnit::Item, &related, wall_ms()))
-                .await?;
+            let page = Box::pin(rest.page_in(&*self.0, scope, unit, &related, wall_ms())).await?;
             all.extend(page);
             if all.report.next.is_some() {
                 break;

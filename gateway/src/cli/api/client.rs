@@ -2,6 +2,7 @@
 
 use std::io::Write;
 use std::path::Path;
+use std::sync::OnceLock;
 use std::time::Duration;
 
 use hookgate_control::WARNINGS_HEADER;
@@ -14,8 +15,9 @@ use hookgate_settings::api::read_token;
 use hookgate_settings::secret::{Environment, ProcessEnvironment, SecretRef};
 use hookgate_settings::tls::TlsListener;
 use http::{HeaderName, HeaderValue, Method, Request, header};
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
-use tokio::runtime::Runtime;
 
 use crate::cli::admin_client::{AdminClientError, running_config, runtime};
 
@@ -27,15 +29,33 @@ const TIMEOUT: Duration = Duration::from_mins(2);
 
 type Result<T> = std::result::Result<T, AdminClientError>;
 
-/// The options of all commands that call the API.
+/// The options that locate the API.
 #[derive(Debug, clap::Args)]
-pub struct ApiOptions {
+pub struct ApiAddress {
     /// The URL of the management API [default: $HOOKGATE_API_URL, or else the address in the configuration]
     #[arg(long, value_name = "URL")]
     api: Option<String>,
     /// The API's token, as env:NAME or file:PATH [default: $HOOKGATE_API_TOKEN, or else the configuration's admin token]
     #[arg(long, value_name = "WHERE")]
     token: Option<String>,
+}
+
+/// The options of a command that uses the API only on request.
+#[derive(Debug, clap::Args)]
+#[command(
+    mut_arg("api", |arg| arg.help("Use the management API at this URL [default: $HOOKGATE_API_URL, if there is no hookgate.toml and no --config]")),
+    mut_arg("token", |arg| arg.help("Use the management API with this token, as env:NAME or file:PATH [default: $HOOKGATE_API_TOKEN]")),
+)]
+pub struct OptionalApi {
+    #[command(flatten)]
+    pub(in crate::cli) address: ApiAddress,
+}
+
+/// The options of all commands that call the API.
+#[derive(Debug, clap::Args)]
+pub struct ApiOptions {
+    #[command(flatten)]
+    pub(in crate::cli) address: ApiAddress,
     /// Print the API's response as JSON
     #[arg(long)]
     json: bool,
@@ -46,7 +66,8 @@ pub(in crate::cli) struct ApiClient {
     /// The path up to and including `/api/v1`.
     base: String,
     token: AdminToken,
-    runtime: Runtime,
+    /// The tenant of the token, once it has been read.
+    own_tenant: OnceLock<Option<String>>,
     json: bool,
 }
 
@@ -69,14 +90,64 @@ fn variable(name: &str) -> Option<String> {
         .filter(|value| !value.trim().is_empty())
 }
 
-impl ApiOptions {
-    pub(in crate::cli) fn url(&self) -> Option<String> {
-        self.api.clone().or_else(|| variable(URL_VARIABLE))
-    }
+/// Encodes a segment of a path, or a value in a query.
+pub(in crate::cli) fn encode(text: &str) -> String {
+    const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_');
+    utf8_percent_encode(text, RESERVED).to_string()
+}
 
+/// Appends the parameters that have a value to a path.
+pub(in crate::cli) fn with_query<'a>(
+    path: &str,
+    parameters: impl IntoIterator<Item = (&'a str, Option<String>)>,
+) -> String {
+    let pair = |(name, value): (&str, Option<String>)| Some(format!("{name}={}", encode(&value?)));
+    let pairs: Vec<_> = parameters.into_iter().filter_map(pair).collect();
+    format!("{path}?{}", pairs.join("&"))
+}
+
+/// Converts a response's body.
+pub(in crate::cli) fn parse<T: DeserializeOwned>(body: Value) -> Result<T> {
+    serde_json::from_value(body).map_err(|error| {
+        AdminClientError::Absent(format!(
+            "the API's response cannot be read: {}\nhint: use the same release as the gateway",
+            escape::line(&error.to_string())
+        ))
+    })
+}
+
+impl OptionalApi {
+    /// Connects to the API if the user has asked for it.
+    pub(in crate::cli) fn connect(&self, config: &Path) -> Result<Option<ApiClient>> {
+        let is_requested = self.address.is_requested(config);
+        is_requested
+            .then(|| self.address.connect(config))
+            .transpose()
+    }
+}
+
+impl ApiOptions {
     /// Returns whether the command line asks for the API.
     pub(in crate::cli) fn is_explicit(&self) -> bool {
-        self.api.is_some() || self.token.is_some() || self.json
+        self.address.is_given() || self.json
+    }
+
+    /// Returns whether the command line has `--json`.
+    pub(in crate::cli) fn is_json(&self) -> bool {
+        self.json
+    }
+
+    pub(in crate::cli) fn connect(&self, config: &Path) -> Result<ApiClient> {
+        Ok(ApiClient {
+            json: self.json,
+            ..self.address.connect(config)?
+        })
+    }
+}
+
+impl ApiAddress {
+    pub(in crate::cli) fn url(&self) -> Option<String> {
+        self.api.clone().or_else(|| variable(URL_VARIABLE))
     }
 
     /// Returns whether the command line names an API or a token.
@@ -84,9 +155,11 @@ impl ApiOptions {
         self.api.is_some() || self.token.is_some()
     }
 
-    /// Returns whether the command line has `--json`.
-    pub(in crate::cli) fn is_json(&self) -> bool {
-        self.json
+    /// Returns whether a command that can also work without the API should use it. The variable may be set for other
+    /// commands, so it does not override a configuration.
+    pub(in crate::cli) fn is_requested(&self, config: &Path) -> bool {
+        let has_no_config = config == Path::new("hookgate.toml") && !config.exists();
+        self.is_given() || (has_no_config && self.url().is_some())
     }
 
     fn given_token(&self) -> Result<Option<AdminToken>> {
@@ -103,16 +176,15 @@ impl ApiOptions {
 
     /// The configuration's token is sent only to the configuration's address.
     pub(in crate::cli) fn connect(&self, config: &Path) -> Result<ApiClient> {
-        self.connect_to(self.url(), self.given_token()?, config)
+        Self::connect_to(self.url(), self.given_token()?, config)
     }
 
     /// Connects to the configuration's API with its admin token, whatever the environment names.
-    pub(in crate::cli) fn connect_to_own(&self, config: &Path) -> Result<ApiClient> {
-        self.connect_to(None, None, config)
+    pub(in crate::cli) fn connect_to_own(config: &Path) -> Result<ApiClient> {
+        Self::connect_to(None, None, config)
     }
 
     fn connect_to(
-        &self,
         url: Option<String>,
         mut found: Option<AdminToken>,
         config: &Path,
@@ -163,8 +235,8 @@ impl ApiOptions {
                 path.trim_end_matches('/').trim_end_matches("/api/v1")
             ),
             token: found.ok_or_else(missing)?,
-            runtime: runtime()?,
-            json: self.json,
+            own_tenant: OnceLock::new(),
+            json: false,
         })
     }
 }
@@ -216,9 +288,7 @@ impl ApiClient {
             body.to_string()
         };
         let sent = send_to(ListenerKind::Api, &self.endpoint, request, body.into());
-        let response = self
-            .runtime
-            .block_on(async { tokio::time::timeout(TIMEOUT, sent).await });
+        let response = runtime()?.block_on(async { tokio::time::timeout(TIMEOUT, sent).await });
         let response = response.map_err(|_| {
             AdminClientError::Absent("the API did not respond within 2 minutes".into())
         })??;
@@ -259,6 +329,33 @@ impl ApiClient {
 
     pub fn get(&self, path: &str) -> Result<Value> {
         self.call(Method::GET, path, &Value::Null)
+    }
+
+    /// Like [`Self::get`], and converts the body.
+    pub fn read<T: DeserializeOwned>(&self, path: &str) -> Result<T> {
+        parse(self.get(path)?)
+    }
+
+    /// Returns the tenant of a tenant token.
+    pub fn own_tenant(&self) -> Result<Option<&str>> {
+        if self.own_tenant.get().is_none() {
+            let tenant = self.get("whoami")?["tenant"].as_str().map(str::to_owned);
+            self.own_tenant.get_or_init(|| tenant);
+        }
+        Ok(self.own_tenant.get().and_then(Option::as_deref))
+    }
+
+    /// Returns a path for a tenant. Without one, the path is for the token's own tenant, or else for all.
+    pub fn scoped(&self, tenant: Option<&str>, path: &str) -> Result<String> {
+        let tenant = if tenant.is_some() {
+            tenant
+        } else {
+            self.own_tenant()?
+        };
+        Ok(match tenant {
+            Some(tenant) => format!("tenants/{}/{path}", encode(tenant)),
+            None => path.to_owned(),
+        })
     }
 
     /// Reads all pages of a list. `filter` is a query parameter.

@@ -1,18 +1,21 @@
-//! Lists, pauses, resumes and tests a tenant's destinations through the management API.
+//! Lists, pauses, resumes and tests destinations through the management API.
 
 use std::io::Write;
 use std::path::Path;
 
+use hookgate_message::escape;
 use http::Method;
 use serde_json::Value;
 
 use super::objects::DESTINATIONS;
-use super::{ApiOptions, ObjectName, print};
+use super::{ApiOptions, ObjectName, encode, print};
 use crate::cli::admin_client::{AdminClientError, running_config};
 
 /// Returns whether the user has asked for the API, in a command for the destination `name`.
-pub(in crate::cli) fn is_requested(name: &str, options: &ApiOptions) -> bool {
-    options.is_explicit() || (name.contains('/') && options.url().is_some())
+pub(in crate::cli) fn is_requested(name: &str, options: &ApiOptions, config: &Path) -> bool {
+    options.is_explicit()
+        || options.address.is_requested(config)
+        || (name.contains('/') && options.address.url().is_some())
 }
 
 /// Returns whether the file lacks the destination `name`, but has the address and a token of an API that may have it.
@@ -27,13 +30,11 @@ pub(in crate::cli) fn may_be_in_api(name: &str, config: &Path) -> bool {
 }
 
 pub(in crate::cli) fn list(
-    tenant: Option<&str>,
+    tenant: &str,
     options: &ApiOptions,
     config: &Path,
     out: &mut dyn Write,
 ) -> Result<(), AdminClientError> {
-    let missing = "`--json`, `--api` and `--token` apply only to the destinations of one tenant\nhint: run `hookgate destinations list TENANT`";
-    let tenant = tenant.ok_or_else(|| AdminClientError::Absent(missing.into()))?;
     DESTINATIONS.list(&options.connect(config)?, tenant, out)
 }
 
@@ -45,21 +46,19 @@ pub(in crate::cli) fn run(
     config: &Path,
     out: &mut dyn Write,
 ) -> Result<(), AdminClientError> {
-    let object: ObjectName = name.parse().map_err(|_| {
-        AdminClientError::Absent("`--json`, `--api` and `--token` apply only to a tenant's destination\nhint: write the name as TENANT/NAME".into())
-    })?;
     let client = options.connect(config)?;
-    let body = client.call(
-        Method::POST,
-        &format!("{}/{action}", object.path("destinations")),
-        &Value::Null,
-    )?;
+    let path = match name.parse::<ObjectName>() {
+        Ok(object) => object.path("destinations"),
+        Err(_) => client.scoped(None, &format!("destinations/{}", encode(name)))?,
+    };
+    let body = client.call(Method::POST, &format!("{path}/{action}"), &Value::Null)?;
     let text = |field| print::text(&body[field]);
     client.print(&body, out, |out| {
         match (body["paused"].as_bool(), body["delivered"].as_bool()) {
             (Some(is_paused), _) => writeln!(
                 out,
-                "{object}  {}",
+                "{}  {}",
+                escape::line(name),
                 if is_paused { "paused" } else { "active" }
             ),
             (_, Some(true)) => writeln!(out, "ok: {} in {} ms", text("status"), text("latency_ms")),

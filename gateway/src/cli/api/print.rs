@@ -61,7 +61,7 @@ pub(super) fn fields(prefix: &str, object: &Value, out: &mut dyn Write) -> io::R
 }
 
 /// Prints the warnings of a change.
-pub(super) fn warnings(body: &Value, err: &mut dyn Write) -> io::Result<()> {
+pub(in crate::cli) fn warnings(body: &Value, err: &mut dyn Write) -> io::Result<()> {
     for warning in body["warnings"].as_array().into_iter().flatten() {
         let field = warning["field"].as_str().filter(|field| !field.is_empty());
         let field = field.map(|field| format!("{}: ", escape::line(field)));

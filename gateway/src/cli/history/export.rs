@@ -2,7 +2,7 @@
 
 use std::io::{self, BufWriter, Write};
 
-use hookgate_history::{EventSummary, Payload};
+use hookgate_history::{EventSummary, MAX_PAGE, Payload};
 use hookgate_message::escape;
 use serde::Serialize;
 
@@ -11,9 +11,6 @@ use super::progress::Progress;
 use super::{count, warn_of_gaps};
 use crate::cli::admin_client::AdminClientError;
 
-/// The approximate size of the bodies that are read at once.
-const BATCH_BYTES: u64 = 4 << 20;
-
 #[derive(Serialize)]
 struct ExportedEvent<'a> {
     #[serde(flatten)]
@@ -21,48 +18,41 @@ struct ExportedEvent<'a> {
     payload: Option<&'a Payload>,
 }
 
-/// Splits events into batches that end when they have [`BATCH_BYTES`].
-fn batches(events: &[EventSummary]) -> impl Iterator<Item = &[EventSummary]> {
-    let mut bytes = 0;
-    events.split_inclusive(move |event| {
-        bytes += event.body_bytes;
-        let is_full = bytes >= BATCH_BYTES;
-        if is_full {
-            bytes = 0;
-        }
-        is_full
-    })
-}
-
 pub(super) fn run(
     events: &EventFilter,
     out: &mut dyn Write,
     err: &mut dyn Write,
 ) -> Result<(), AdminClientError> {
-    let mut store = events.within.open()?;
-    let filter = events.filter(&mut store)?;
+    let mut history = events.open()?;
+    let filter = events.filter(&mut history)?;
+    let selection = filter.before(filter::arrived_before(&mut history, &filter)?);
     let mut out = BufWriter::new(out);
     let mut progress = Progress::new(err);
     let mut exported = 0;
-    filter::for_each_page(&mut store, &filter, |store, page| {
-        for batch in batches(page) {
-            let payloads =
-                store.payloads(&batch.iter().map(|event| event.delivery).collect::<Vec<_>>())?;
-            for event in batch {
-                let line = serde_json::to_string(&ExportedEvent {
-                    event,
-                    payload: payloads.get(&event.delivery),
-                });
-                writeln!(out, "{}", escape::line(&line.map_err(io::Error::from)?))?;
-            }
-            out.flush()?;
-            exported += batch.len() as u64;
-            progress.show(|| format!("{} exported so far", count(exported, "event")));
+    let mut after = None;
+    let mut limit = MAX_PAGE;
+    loop {
+        let (page, payloads) = history.search_with_payloads(&selection, after, limit)?;
+        for event in &page.events {
+            let line = serde_json::to_string(&ExportedEvent {
+                event,
+                payload: payloads.get(&event.delivery),
+            });
+            writeln!(out, "{}", escape::line(&line.map_err(io::Error::from)?))?;
         }
-        Ok(())
-    })?;
+        out.flush()?;
+        exported += page.events.len() as u64;
+        progress.show(|| format!("{} exported so far", count(exported, "event")));
+        // Large bodies end a page early, and the events after them would be searched for in vain.
+        limit = (2 * page.events.len()).clamp(1, MAX_PAGE);
+        after = page.next;
+        if after.is_none() {
+            break;
+        }
+    }
     drop(progress);
     writeln!(err, "exported {}", count(exported, "event"))?;
-    filter::warn_of_retention(&mut store, &filter, err)?;
-    Ok(warn_of_gaps(&filter::gaps(&mut store, &filter)?, err)?)
+    let (gaps, removed) = history.omissions(&filter)?;
+    filter::warn_of_retention(removed, &filter, err)?;
+    Ok(warn_of_gaps(&gaps, err)?)
 }

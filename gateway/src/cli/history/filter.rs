@@ -1,19 +1,23 @@
 //! The filters with which `search`, `replay` and `export` select events.
 
-use std::io::Write;
+use std::io::{self, Write};
 
 use hookgate_config::units::{Moment, Period, flag};
-use hookgate_history::{EventSummary, Filter, Gap, HistoryStore, MAX_PAGE, Order, State};
+use hookgate_history::{Filter, Order, RemovedPeriod, State};
 use hookgate_process::clock::{Clock as _, SystemClock};
 
-use super::{SourceFilter, time, trimmed};
+use super::access::History;
+use super::{SourceFilter, only_tenant, trimmed};
 use crate::cli::admin_client::{AdminClientError, running_config};
+use crate::cli::api::OptionalApi;
 
 /// The arguments that select events.
 #[derive(Debug, clap::Args)]
 pub struct EventFilter {
     #[command(flatten)]
     pub within: SourceFilter,
+    #[command(flatten)]
+    api: OptionalApi,
     /// Only events of this type, such as stripe.invoice.paid; `*` matches any text
     #[arg(long = "type", value_name = "TYPE", value_parser = trimmed)]
     kind: Option<String>,
@@ -53,14 +57,18 @@ fn field(text: &str) -> Result<(String, String), &'static str> {
 }
 
 impl EventFilter {
+    pub(super) fn open(&self) -> Result<History, AdminClientError> {
+        self.within.open(&self.api)
+    }
+
     /// Returns the full name of `--destination`. If the filter selects one tenant, a name that no global destination has or had
-    /// is that of the tenant's own.
-    fn full_destination(
-        &self,
-        store: &mut HistoryStore,
-    ) -> Result<Option<String>, AdminClientError> {
+    /// is that of the tenant's own. The API does this itself.
+    fn full_destination(&self, history: &mut History) -> Result<Option<String>, AdminClientError> {
         let name = self.destination.as_ref().filter(|name| !name.contains('/'));
-        let Some((tenant, name)) = self.within.only_tenant().zip(name) else {
+        let within = self.within.filter();
+        let (Some(tenant), Some(name), History::Local(store)) =
+            (only_tenant(&within), name, history)
+        else {
             return Ok(self.destination.clone());
         };
         let global = Filter {
@@ -86,7 +94,7 @@ impl EventFilter {
     }
 
     /// Returns the filter, and warns if its period is empty.
-    pub(super) fn filter(&self, store: &mut HistoryStore) -> Result<Filter, AdminClientError> {
+    pub(super) fn filter(&self, history: &mut History) -> Result<Filter, AdminClientError> {
         let period = Period::new(self.since, self.until);
         flag::warn(period.warning());
         Ok(Filter {
@@ -94,7 +102,7 @@ impl EventFilter {
             id: self.id.clone(),
             key: self.key.clone(),
             state: self.state,
-            destination: self.full_destination(store)?,
+            destination: self.full_destination(history)?,
             since: period.since,
             until: period.until,
             fields: self.field.clone(),
@@ -103,86 +111,25 @@ impl EventFilter {
     }
 }
 
-/// Calls `visit` with each page of the events that match now, oldest first. Returns the time before which they arrived.
-pub(super) fn for_each_page(
-    store: &mut HistoryStore,
+/// Returns the time before which the events that match now have arrived.
+pub(super) fn arrived_before(
+    history: &mut History,
     filter: &Filter,
-    mut visit: impl FnMut(&mut HistoryStore, &[EventSummary]) -> Result<(), AdminClientError>,
 ) -> Result<u64, AdminClientError> {
-    let newest = store
+    let newest = history
         .search(filter, Order::NewestFirst, None, 1)?
         .events
         .pop();
-    let end = newest.map_or(0, |event| event.received_at + 1);
-    let filter = filter.before(end);
-    let mut after = None;
-    loop {
-        let page = store.search(&filter, Order::OldestFirst, after, MAX_PAGE)?;
-        visit(store, &page.events)?;
-        after = page.next;
-        if after.is_none() {
-            return Ok(end);
-        }
-    }
-}
-
-/// Returns the gaps in a filter's period.
-pub(super) fn gaps(
-    store: &mut HistoryStore,
-    filter: &Filter,
-) -> Result<Vec<Gap>, AdminClientError> {
-    Ok(store.gaps(filter.since.unwrap_or(0), filter.until.unwrap_or(u64::MAX))?)
+    Ok(newest.map_or(0, |event| event.received_at + 1))
 }
 
 /// Warns if a filter's period reaches past the events that are kept.
 pub(super) fn warn_of_retention(
-    store: &mut HistoryStore,
+    removed: Option<RemovedPeriod>,
     filter: &Filter,
     err: &mut dyn Write,
-) -> Result<(), AdminClientError> {
-    if let Some(removed) = store.removed_period(filter)? {
-        writeln!(err, "warning: {}", removed.describe(filter))?;
-    }
-    Ok(())
-}
-
-/// Returns the arguments that select the same events.
-pub(super) fn arguments(filter: &Filter) -> String {
-    let named = [
-        ("tenant", filter.tenant.clone()),
-        ("source", filter.source.clone()),
-        ("type", filter.kind.clone()),
-        ("id", filter.id.clone()),
-        ("key", filter.key.clone()),
-        ("state", filter.state.map(|state| state.name().to_owned())),
-        ("destination", filter.destination.clone()),
-        ("since", filter.since.map(time)),
-        ("until", filter.until.map(time)),
-    ];
-    let fields = filter
-        .fields
-        .iter()
-        .map(|(pointer, value)| ("field", Some(format!("{pointer}={value}"))));
-    let all: Vec<_> = named
-        .into_iter()
-        .chain(fields)
-        .filter_map(|(name, value)| Some(format!("--{name} {}", quoted(&value?))))
-        .collect();
-    if all.is_empty() {
-        "--all".into()
-    } else {
-        all.join(" ")
-    }
-}
-
-/// Quotes a value for a POSIX shell, if it needs that.
-fn quoted(value: &str) -> String {
-    if value
-        .chars()
-        .all(|character| character.is_ascii_alphanumeric() || "-_.:/=@".contains(character))
-    {
-        value.to_owned()
-    } else {
-        format!("'{}'", value.replace('\'', r"'\''"))
-    }
+) -> io::Result<()> {
+    removed.map_or(Ok(()), |removed| {
+        writeln!(err, "warning: {}", removed.describe(filter))
+    })
 }

@@ -3,18 +3,17 @@
 use std::io::Write;
 
 use hookgate_control::ControlStore;
-use hookgate_history::{
-    EventSummary, Filter, Gap, HistoryStore, RemovedPeriod, ReplayRequest, State,
-};
+use hookgate_history::{Filter, Gap, HistoryStore, MAX_PAGE, Order, RemovedPeriod, ReplayRequest};
 use hookgate_message::escape;
-use hookgate_process::clock::{Clock as _, SystemClock};
-use hookgate_worker::hosted::commands::{operator, parse_note};
+use hookgate_worker::hosted::commands::parse_note;
 use serde::Serialize;
 
+use super::access::History;
 use super::filter::{self, EventFilter};
 use super::progress::Progress;
 use super::{count, replays, trimmed, warn_of_gaps, write_json};
 use crate::cli::admin_client::{AdminClientError, running_config};
+use crate::cli::api::print_warnings;
 
 /// The arguments of `history replay`.
 #[derive(Debug, clap::Args)]
@@ -67,44 +66,71 @@ struct Preview {
     gaps: Vec<Gap>,
     #[serde(skip_serializing_if = "Option::is_none")]
     removed: Option<RemovedPeriod>,
-    #[serde(skip)]
-    arrived_before: u64,
-}
-
-fn is_dropped(event: &EventSummary) -> bool {
-    event
-        .destinations
-        .values()
-        .chain([&event.state])
-        .any(|state| *state == State::Dropped)
 }
 
 impl Preview {
     fn read(
+        history: &mut History,
+        request: &ReplayRequest,
+        err: &mut dyn Write,
+    ) -> Result<Self, AdminClientError> {
+        let counts = match history {
+            History::Local(store) => Self::count(store, &request.selection(), err)?,
+            History::Remote(api) => {
+                let preview = api.preview_replay(request)?;
+                if !preview.is_complete {
+                    writeln!(
+                        err,
+                        "warning: more events match than the API could count in time"
+                    )?;
+                }
+                // The other warnings of the API repeat those of this command.
+                let hinted: Vec<_> = preview
+                    .warnings
+                    .iter()
+                    .filter(|warning| warning.hint.is_some())
+                    .collect();
+                print_warnings(&serde_json::json!({ "warnings": hinted }), err)?;
+                Self {
+                    events: preview.events,
+                    without_body: preview.without_body,
+                    still_live: preview.still_live.unwrap_or(0),
+                    dropped: preview.dropped.unwrap_or(0),
+                    ..Self::default()
+                }
+            }
+        };
+        let (gaps, removed) = history.omissions(&request.filter)?;
+        Ok(Self {
+            gaps,
+            removed,
+            ..counts
+        })
+    }
+
+    fn count(
         store: &mut HistoryStore,
         filter: &Filter,
         err: &mut dyn Write,
     ) -> Result<Self, AdminClientError> {
         let mut preview = Self::default();
         let mut progress = Progress::new(err);
-        let arrived_before = filter::for_each_page(store, filter, |store, page| {
-            let keys: Vec<_> = page.iter().map(|event| event.delivery).collect();
-            let live = page.iter().filter(|event| {
-                matches!(event.state, State::Queued | State::Waiting | State::Parked)
-            });
-            preview.events += page.len() as u64;
-            preview.without_body += (page.len() - store.count_payloads(&keys)?) as u64;
-            preview.still_live += live.count() as u64;
-            preview.dropped += page.iter().filter(|event| is_dropped(event)).count() as u64;
+        let mut after = None;
+        loop {
+            let page = store.search(filter, Order::OldestFirst, after, MAX_PAGE)?;
+            let keys: Vec<_> = page.events.iter().map(|event| event.delivery).collect();
+            preview.events += keys.len() as u64;
+            preview.without_body += (keys.len() - store.count_payloads(&keys)?) as u64;
+            for event in &page.events {
+                preview.still_live += u64::from(event.is_live());
+                preview.dropped += u64::from(event.is_dropped());
+            }
             progress.show(|| format!("{} found so far", count(preview.events, "event")));
-            Ok(())
-        })?;
-        Ok(Self {
-            arrived_before,
-            gaps: filter::gaps(store, filter)?,
-            removed: store.removed_period(filter)?,
-            ..preview
-        })
+            after = page.next;
+            if after.is_none() {
+                return Ok(preview);
+            }
+        }
     }
 
     fn warn(&self, err: &mut dyn Write) -> std::io::Result<()> {
@@ -142,7 +168,11 @@ impl Preview {
 impl ReplayCommand {
     /// Returns the tenant that owns a destination. Fails if the configuration has destinations, but not this one.
     /// Without any, they may be in a worker's own file.
-    fn owner_of(&self, name: &str) -> Result<Option<String>, AdminClientError> {
+    fn owner_of(&self, history: &History, name: &str) -> Result<Option<String>, AdminClientError> {
+        if let History::Remote(_) = history {
+            // The API checks that the destination exists.
+            return Ok(name.split_once('/').map(|(tenant, _)| tenant.to_owned()));
+        }
         let (loaded, mut fetched) = running_config(&self.events.within.file.config)?;
         let sections = &loaded.settings.worker.sections;
         let names = sections.destination_names();
@@ -174,15 +204,15 @@ impl ReplayCommand {
         }
     }
 
-    fn request(&self, store: &mut HistoryStore) -> Result<ReplayRequest, AdminClientError> {
-        let mut filter = self.events.filter(store)?;
+    fn request(&self, history: &mut History) -> Result<ReplayRequest, AdminClientError> {
+        let mut filter = self.events.filter(history)?;
         if filter == Filter::default() && !self.all && !self.dry_run {
             let message = "no events are selected\nhint: add a filter such as `--since 1d`, or select all events with `--all`";
             return Err(AdminClientError::Absent(message.into()));
         }
         let to = self.to.clone().or_else(|| filter.destination.clone());
         if let Some(name) = &to
-            && let Some(owner) = self.owner_of(name)?
+            && let Some(owner) = self.owner_of(history, name)?
         {
             let of_source = filter
                 .source
@@ -202,12 +232,12 @@ impl ReplayCommand {
             filter.tenant = Some(owner);
         }
         Ok(ReplayRequest {
+            arrived_before: filter::arrived_before(history, &filter)?,
             filter,
-            arrived_before: 0,
             to,
             rate: self.rate,
             new_key: self.new_key,
-            who: operator(self.who.as_deref()),
+            who: history.operator(self.who.as_deref())?,
             reason: self.reason.clone().unwrap_or_default(),
             by_tenant: false,
         })
@@ -218,11 +248,11 @@ impl ReplayCommand {
         out: &mut dyn Write,
         err: &mut dyn Write,
     ) -> Result<(), AdminClientError> {
-        let mut store = self.events.within.open()?;
-        let mut request = self.request(&mut store)?;
-        let preview = Preview::read(&mut store, &request.filter, err)?;
+        let mut history = self.events.open()?;
+        let request = self.request(&mut history)?;
+        let preview = Preview::read(&mut history, &request, err)?;
         preview.warn(err)?;
-        filter::warn_of_retention(&mut store, &request.filter, err)?;
+        filter::warn_of_retention(preview.removed, &request.filter, err)?;
         let plan = format!(
             "{} {}",
             count(preview.events, "event"),
@@ -235,15 +265,14 @@ impl ReplayCommand {
                 (false, _) => writeln!(out, "would replay {plan}"),
             }?);
         }
-        request.arrived_before = preview.arrived_before;
-        let id = store.create_replay(&request, SystemClock.wall_ms())?;
+        let id = history.create_replay(&request)?;
         if !self.json {
             writeln!(out, "replay {id}: {plan}")?;
         }
         match (self.detach, self.json) {
             (true, false) => Ok(()),
             (detach, json) => {
-                replays::ShowOptions::for_new_job(!detach, json).show(&mut store, id, out, err)
+                replays::ShowOptions::for_new_job(!detach, json).show(&mut history, id, out, err)
             }
         }
     }

@@ -6,14 +6,16 @@ use std::io::Write;
 use std::time::{Duration, Instant};
 
 use clap::{Args, Subcommand};
-use hookgate_history::{HistoryStore, Replay, ReplayOutcome, ReplayState};
+use hookgate_history::{Replay, ReplayOutcome, ReplayState};
 use hookgate_process::clock::{Clock as _, SystemClock};
-use hookgate_worker::hosted::commands::{operator, parse_note};
+use hookgate_worker::hosted::commands::parse_note;
 use serde_json::json;
 
+use super::access::History;
 use super::progress::{Progress, bar};
-use super::{count, filter, open, warn_of_gaps, write_json};
+use super::{count, filter, name, open, warn_of_gaps, write_json};
 use crate::cli::admin_client::{AdminClientError, exit_code, runtime};
+use crate::cli::api::OptionalApi;
 use crate::cli::{ConfigFile, help};
 
 /// The interval at which a job is read while it is followed.
@@ -31,6 +33,9 @@ pub enum ReplaysCommand {
     /// List the replay jobs, newest first
     #[command(after_help = help::REPLAYS)]
     List {
+        /// Only the jobs for this tenant alone
+        #[arg(long, value_parser = name)]
+        tenant: Option<String>,
         /// Maximum number of jobs to show
         #[arg(long, default_value_t = MAX_SHOWN)]
         limit: u64,
@@ -39,6 +44,8 @@ pub enum ReplaysCommand {
         json: bool,
         #[command(flatten)]
         file: ConfigFile,
+        #[command(flatten)]
+        api: OptionalApi,
     },
     /// Show a job's request, its progress and the keys at which it has stopped
     #[command(after_help = help::REPLAYS)]
@@ -49,6 +56,8 @@ pub enum ReplaysCommand {
         options: ShowOptions,
         #[command(flatten)]
         file: ConfigFile,
+        #[command(flatten)]
+        api: OptionalApi,
     },
     /// Cancel a job. Attempts in progress still finish
     #[command(after_help = help::REPLAYS)]
@@ -63,6 +72,8 @@ pub enum ReplaysCommand {
         json: bool,
         #[command(flatten)]
         file: ConfigFile,
+        #[command(flatten)]
+        api: OptionalApi,
     },
 }
 
@@ -90,24 +101,33 @@ pub(in crate::cli) fn run(
     err: &mut dyn Write,
 ) -> u8 {
     let result = match command {
-        ReplaysCommand::List { limit, json, file } => {
-            open(file).and_then(|mut store| list(&mut store, *limit, *json, out))
-        }
-        ReplaysCommand::Show { id, options, file } => {
-            open(file).and_then(|mut store| options.show(&mut store, *id, out, err))
-        }
-        ReplaysCommand::Cancel {
-            id,
-            who: actor,
+        ReplaysCommand::List {
+            tenant,
+            limit,
             json,
             file,
-        } => open(file)
-            .and_then(|mut store| cancel(&mut store, *id, &operator(actor.as_deref()), *json, out)),
+            api,
+        } => open(file, api)
+            .and_then(|mut history| list(&history.replays(tenant.as_deref(), *limit)?, *json, out)),
+        ReplaysCommand::Show {
+            id,
+            options,
+            file,
+            api,
+        } => open(file, api).and_then(|mut history| options.show(&mut history, *id, out, err)),
+        ReplaysCommand::Cancel {
+            id,
+            who,
+            json,
+            file,
+            api,
+        } => open(file, api)
+            .and_then(|mut history| cancel(&mut history, *id, who.as_deref(), *json, out)),
     };
     exit_code(result, err)
 }
 
-fn require_replay(replay: Option<Replay>, id: u64) -> Result<Replay, AdminClientError> {
+fn require_replay<T>(replay: Option<T>, id: u64) -> Result<T, AdminClientError> {
     replay.ok_or_else(|| {
         AdminClientError::Absent(format!(
             "there is no replay {id}\nhint: `hookgate replays list` prints the jobs"
@@ -115,13 +135,7 @@ fn require_replay(replay: Option<Replay>, id: u64) -> Result<Replay, AdminClient
     })
 }
 
-fn list(
-    store: &mut HistoryStore,
-    limit: u64,
-    json: bool,
-    out: &mut dyn Write,
-) -> Result<(), AdminClientError> {
-    let replays = store.replays(limit)?;
+fn list(replays: &[Replay], json: bool, out: &mut dyn Write) -> Result<(), AdminClientError> {
     let now = SystemClock.wall_ms();
     if json {
         let replays: Vec<_> = replays
@@ -130,18 +144,18 @@ fn list(
             .collect();
         return Ok(write_json(&json!({ "replays": replays }), out)?);
     }
-    Ok(report::write_list(&replays, now, out)?)
+    Ok(report::write_list(replays, now, out)?)
 }
 
 fn cancel(
-    store: &mut HistoryStore,
+    history: &mut History,
     id: u64,
-    actor: &str,
+    who: Option<&str>,
     json: bool,
     out: &mut dyn Write,
 ) -> Result<(), AdminClientError> {
     let now = SystemClock.wall_ms();
-    let replay = require_replay(store.cancel_replay(id, actor, now)?, id)?;
+    let replay = require_replay(history.cancel_replay(id, who)?, id)?;
     if replay.cancelled.is_none() {
         return Err(AdminClientError::Absent(format!(
             "replay {id} has already ended"
@@ -176,17 +190,17 @@ fn progress_line(replay: &Replay, state: ReplayState, names_obstacle: bool) -> S
 }
 
 /// Shows a job's progress until it has ended.
-fn follow(store: &mut HistoryStore, id: u64, err: &mut dyn Write) -> Result<(), AdminClientError> {
+fn follow(history: &mut History, id: u64, err: &mut dyn Write) -> Result<(), AdminClientError> {
     let runtime = runtime()?;
     let mut progress = Progress::new(err);
     let started_at = Instant::now();
     loop {
-        let replay = store.replay(id).map_err(|error| {
+        let replay = history.replay(id, 0).map_err(|error| {
             AdminClientError::Absent(format!(
                 "{error}\nhint: the job continues; run `hookgate replays show {id} --follow`"
             ))
         });
-        let replay = require_replay(replay?, id)?;
+        let (replay, _) = require_replay(replay?, id)?;
         let state = replay.state(SystemClock.wall_ms());
         if state.has_ended() {
             return Ok(());
@@ -209,19 +223,18 @@ impl ShowOptions {
     /// Prints a job. If the job is followed, this fails unless it completes.
     pub(super) fn show(
         &self,
-        store: &mut HistoryStore,
+        history: &mut History,
         id: u64,
         out: &mut dyn Write,
         err: &mut dyn Write,
     ) -> Result<(), AdminClientError> {
         if self.follow {
-            follow(store, id, err)?;
+            follow(history, id, err)?;
         }
-        let replay = require_replay(store.replay(id)?, id)?;
+        let (replay, failures) = require_replay(history.replay(id, self.limit)?, id)?;
         let now = SystemClock.wall_ms();
-        let failures = store.replay_failures(id, self.limit)?;
         let selection = replay.request.filter.before(replay.created_at);
-        let gaps = filter::gaps(store, &selection)?;
+        let (gaps, removed) = history.omissions(&selection)?;
         if self.json {
             let mut all = report::json(&replay, now);
             (all["failures"], all["gaps"]) = (json!(failures), json!(gaps));
@@ -231,7 +244,7 @@ impl ShowOptions {
         } else {
             report::write_request(&replay, out)?;
             report::write_result(&replay, &failures, now, out)?;
-            filter::warn_of_retention(store, &selection, err)?;
+            filter::warn_of_retention(removed, &selection, err)?;
             warn_of_gaps(&gaps, err)?;
         }
         let counts = replay.progress.counts;

@@ -4,11 +4,12 @@ use std::collections::BTreeSet;
 use std::io::{self, Write};
 use std::time::Duration;
 
-use hookgate_history::{EventSummary, Filter, Gap, HistoryStore, MAX_PAGE, Order, Page, State};
+use hookgate_history::{EventSummary, Filter, Gap, MAX_PAGE, Order, Page, State};
 use hookgate_message::escape;
 use hookgate_process::clock::{Clock as _, SystemClock, millis};
 use uuid::Uuid;
 
+use super::access::History;
 use super::filter::EventFilter;
 use super::{count, time, warn_of_gaps, write_json};
 use crate::cli::admin_client::{AdminClientError, runtime};
@@ -93,7 +94,7 @@ impl SearchCommand {
         out: &mut dyn Write,
         err: &mut dyn Write,
     ) -> Result<(), AdminClientError> {
-        let mut store = self.events.within.open()?;
+        let mut store = self.events.open()?;
         let filter = self.events.filter(&mut store)?;
         let page = store.search(&filter, Order::NewestFirst, self.after, self.limit.into())?;
         if self.follow {
@@ -133,7 +134,7 @@ impl SearchCommand {
     /// Prints `first`, and then each later event once, when it first matches. Returns only after an error.
     fn follow(
         &self,
-        store: &mut HistoryStore,
+        store: &mut History,
         mut filter: Filter,
         first: &Page,
         out: &mut dyn Write,

@@ -103,10 +103,7 @@ impl<'a> HistoryFollower<'a> {
             api.get(&name.path("sources"))?;
             format!("tenants/{}/events?source={name}&", name.tenant)
         } else {
-            match api.get("whoami")?["tenant"].as_str() {
-                Some(tenant) => format!("tenants/{tenant}/events?"),
-                None => "events?".to_owned(),
-            }
+            api.scoped(None, "events?")?
         };
         Ok(Self {
             api,

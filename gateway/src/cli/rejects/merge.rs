@@ -7,6 +7,7 @@ use std::io::Write;
 
 use hookgate_history::{HistoryError, HistoryStore, Location, RejectionFilter};
 use serde_json::{Value, json};
+use uuid::Uuid;
 
 use crate::cli::admin_client::AdminClientError;
 
@@ -18,7 +19,12 @@ pub(super) fn with_history(
     limit: usize,
     err: &mut dyn Write,
 ) -> Result<Value, AdminClientError> {
-    let stored = HistoryStore::open(location).and_then(|mut store| store.rejections(filter, limit));
+    let stored = HistoryStore::open(location).and_then(|mut store| {
+        Ok((
+            store.rejections(filter, Uuid::max(), limit)?,
+            store.count_rejections(filter)?,
+        ))
+    });
     let (mut all, (stored, stored_total)) = match (recent, stored) {
         (Ok(recent), Ok(stored)) => (recent, stored),
         (Err(error @ AdminClientError::Refused(_)), Ok((_, 0)))

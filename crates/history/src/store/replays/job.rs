@@ -170,6 +170,13 @@ pub struct Renewal {
     pub(crate) at: u64,
 }
 
+impl Renewal {
+    /// Returns a renewal by an unknown worker, for a job that the management API reports as running at the time `at`.
+    pub fn reported(at: u64) -> Self {
+        Self { owner: 0, at }
+    }
+}
+
 /// The state of a job.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ReplayState {

@@ -7,19 +7,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::OnceLock;
 
 use async_trait::async_trait;
-use data_encoding::BASE64;
 use hookgate_control::{
-    DeliveryError, DeliveryHost, DestinationStatus, EventPreview, ParkedAction, ParkedEvent,
-    ParkedKey, ParkedPage, ParkedRequest, ParkingRemains, PreviewInput, QueueStatus, RouteCoverage,
-    SkippedItem, TenantConfig, TestResult, Timestamp, Usage, Wait, WaitingEvent,
+    DeliveryError, DeliveryHost, DestinationStatus, EventPreview, ParkedPage, ParkedRequest,
+    ParkingRemains, PreviewInput, QueueStatus, RouteCoverage, TenantConfig, TestResult, Timestamp,
+    Usage, Wait, WaitingEvent,
 };
 use hookgate_delivery::clock::wall_ms;
-use hookgate_delivery::event::Event;
-use hookgate_delivery::parking;
+use hookgate_delivery::parking::ParkingError;
 use hookgate_delivery::parking::backlog::settings::BacklogSettings;
-use hookgate_delivery::parking::command::report::{DetailedReport, SkippedPart};
-use hookgate_delivery::parking::command::{Command, CommandKind, KeyFilter, Row};
-use hookgate_delivery::parking::{KeyState, ParkingError};
+use hookgate_delivery::parking::command::{Command, CommandKind, SkipUnit};
 use hookgate_message::tenant_version;
 use hookgate_process::clock::millis;
 use hookgate_worker::hosted::preview::Audience;
@@ -91,66 +87,6 @@ fn test_result(result: SampleResult) -> TestResult {
         latency_ms: millis(result.elapsed),
         error,
         hint,
-    }
-}
-
-fn parked_event(parking::ParkedEvent { event, failed, .. }: parking::ParkedEvent) -> ParkedEvent {
-    let body =
-        Event::read(&event.whole()).map(|received| String::from_utf8(received.body.into_owned()));
-    ParkedEvent {
-        id: event.id().to_owned(),
-        kind: event.kind().to_owned(),
-        destination: failed.as_ref().map(|failed| failed.destination.clone()),
-        attempts: failed.as_ref().map(|failed| failed.attempts),
-        error: failed.map(|failed| failed.error),
-        body_base64: body
-            .iter()
-            .find_map(|text| Some(BASE64.encode(text.as_ref().err()?.as_bytes()))),
-        body: body.ok().and_then(Result::ok),
-        large_body_bytes: event.whole().object().map(|object| object.body_size),
-    }
-}
-
-fn skipped_item(part: &SkippedPart) -> Option<SkippedItem> {
-    let item = part.item?;
-    Some(SkippedItem {
-        destination: part.destination.clone()?,
-        number: item.number,
-        count: item.count,
-    })
-}
-
-fn parked_key(row: Row, skipped: &[SkippedPart]) -> ParkedKey {
-    let own = skipped.iter().filter(|part| part.key == row.key);
-    let skipped_items = own.filter_map(skipped_item).collect();
-    let mut events: Vec<_> = row.all.into_iter().map(parked_event).collect();
-    if events.is_empty() {
-        events.push(ParkedEvent {
-            id: row.first,
-            kind: row.kind,
-            destination: row.destination,
-            error: row.error,
-            attempts: row.attempts,
-            ..ParkedEvent::default()
-        });
-    }
-    for event in &mut events {
-        event.destination.take_if(|name| name.is_empty());
-    }
-    let (tenant, source) = row
-        .source
-        .trim_start_matches('/')
-        .split_once('/')
-        .unwrap_or_default();
-    ParkedKey {
-        key: row.key,
-        retrying: row.state == KeyState::Retry,
-        since: Timestamp(row.since),
-        count: row.events,
-        tenant: tenant.to_owned(),
-        source: source.to_owned(),
-        events,
-        skipped_items,
     }
 }
 
@@ -280,7 +216,12 @@ impl DeliveryHost for TenantHost {
             events: Some(1),
             ..Command::default()
         };
-        let page = parking.run_for_tenant(first, tenant, None, self.recorder().unwrap_or_default());
+        let page = parking.run_for_tenant(
+            (first, SkipUnit::Item),
+            tenant,
+            None,
+            self.recorder().unwrap_or_default(),
+        );
         let keys = match page.await {
             Ok(found) => found.report.keys,
             Err(error) => return assumed_remains(error, has_worker),
@@ -344,55 +285,18 @@ impl DeliveryHost for TenantHost {
     }
 
     async fn parked(&self, request: ParkedRequest) -> Result<ParkedPage, DeliveryError> {
-        let command = Command {
-            what: match request.action {
-                None if request.events == 0 => CommandKind::List,
-                None => CommandKind::Show,
-                Some(ParkedAction::Retry) => CommandKind::Retry,
-                Some(ParkedAction::Stop) => CommandKind::Stop,
-                Some(ParkedAction::Skip) => CommandKind::Skip,
-                Some(ParkedAction::Drop) => CommandKind::Drop,
-            },
-            which: KeyFilter {
-                key: request.key,
-                source: request.source,
-                kind: request.kind,
-                ..KeyFilter::default()
-            },
-            id: None,
-            after: request.after,
-            limit: Some(request.limit),
-            events: Some(request.events),
-            dry_run: request.is_dry_run,
-            rate: request.rate,
-            who: request.actor,
-            reason: request.reason,
-        };
-        let parking = self.parking()?;
         let history = self.recorder().unwrap_or_default();
-        let destinations = request.destinations.as_deref();
-        let report = match request.tenant.as_str() {
-            "" => {
-                parking
-                    .run(
-                        &command,
-                        destinations.and_then(<[_]>::first).map(String::as_str),
-                        history,
-                    )
-                    .await
-            }
-            tenant => {
-                parking
-                    .run_for_tenant(command, tenant, destinations, history)
-                    .await
-            }
-        };
-        let DetailedReport { report, skipped } = report.map_err(failed)?;
-        let rows = report.keys.into_iter();
-        Ok(ParkedPage {
-            items: rows.map(|row| parked_key(row, &skipped)).collect(),
-            next: report.next,
-        })
+        super::parked::run(&self.parking()?, request, history)
+            .await
+            .map_err(failed)
+    }
+
+    async fn parked_audit(&self, limit: usize) -> Result<Vec<serde_json::Value>, DeliveryError> {
+        let records = self.parking()?.audit(limit).await.map_err(failed)?;
+        Ok(records
+            .iter()
+            .map(|record| serde_json::json!(record))
+            .collect())
     }
 }
 

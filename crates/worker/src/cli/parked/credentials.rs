@@ -6,7 +6,7 @@ use percent_encoding::percent_decode_str;
 use serde_json::Value;
 
 /// Masks the query and the headers of a message's request. A message without credentials stays exactly as it is.
-pub(super) fn mask(message: &mut Message) {
+pub fn mask(message: &mut Message) {
     let kept = KeptNames::of(message);
     let is_hidden = |name: &str| is_credential_name(name) || kept.is_signature(name);
     let mut attributes = message.attributes.iter_mut();

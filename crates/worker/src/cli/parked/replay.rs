@@ -1,5 +1,5 @@
-//! `hookgate-worker replay` and `hookgate parked replay`: marks keys for retry and waits until they are unparked. The running workers deliver the
-//! events, so the replay continues if this command is interrupted.
+//! `parked retry --wait`, and the older `replay` commands: marks keys for retry and waits until they are unparked. The running
+//! workers deliver the events, so the retry continues if this command is interrupted.
 
 use std::collections::BTreeMap;
 use std::io::Write;
@@ -13,17 +13,19 @@ use hookgate_delivery::program;
 use serde::Serialize;
 use tokio::time::{Instant, sleep};
 
-use super::RetryArgs;
 use super::print::{self, count};
 use super::store::{PROGRESS, ParkingAccess};
+use super::{ChangeArgs, RetryArgs};
 use crate::cli::source::WorkerLocator;
 use crate::cli::{CommandError, failed, runtime};
 
-/// The interval for polling the keys that are being replayed.
+/// The interval for polling the keys that are being retried.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// The time without progress after which the command suggests possible causes.
 const STALL_THRESHOLD: Duration = Duration::from_secs(15);
+
+const NO_WORKER: &str = "no worker is running here\nhint: start the worker first, or use `parked retry` without `--wait`";
 
 const HELP: &str = "\
 All events of a selected key are replayed, including events that do not match the filters.
@@ -62,47 +64,65 @@ struct ReplayReport {
 impl<L: WorkerLocator> ReplayCommand<L> {
     /// Runs the command.
     pub fn run(&self, out: &mut dyn Write, err: &mut dyn Write) -> Result<(), CommandError> {
-        let (common, mut command) = self.paced.command(CommandKind::Replay, None)?;
-        let selection = &self.paced.change.which;
-        let replayed = runtime()?.block_on(async {
-            let store = ParkingAccess::open(&common.config, command.changes()).await?;
-            if command.changes() && store.is_stopped_worker() {
-                return Err(failed("no worker is running here\n\
-                    hint: start the worker first, or use `parked retry`, which does not need a running worker"));
-            }
-            let destination = selection.resolve(&mut command, &store, err).await?;
-            let selected = (&command, destination.as_deref());
-            let report = store.run(selected, SkipUnit::Item, &WorkerHistory::default(), err).await?.report;
-            let failed = if report.changed { watch(&store, selected, &report, err).await? } else { Vec::new() };
-            Ok(ReplayReport { report, failed })
-        })?;
-        let keys = replayed.report.keys.len() as u64;
-        let failed_again = replayed.failed.len() as u64;
-        print::buffered(out, |out| match (common.json, replayed.report.changed) {
-            (true, _) => print::json(&replayed, out),
-            (false, false) => print::report(&command, &replayed.report, &[], out),
-            (false, true) => {
-                print::table(&replayed.failed, out)?;
-                writeln!(
-                    out,
-                    "{} of {} unparked",
-                    keys - failed_again,
-                    count(keys, "key")
-                )
-            }
-        })?;
-        match failed_again {
-            0 => Ok(()),
-            _ => Err(failed(format!(
-                "{} parked again\nhint: `{} parked show` prints the errors",
-                count(failed_again, "key"),
-                program::name()
-            ))),
-        }
+        let (_, command) = self.paced.command(CommandKind::Replay, None)?;
+        retry_and_wait(&self.paced.change, command, out, err)
     }
 }
 
-/// Waits until the replay of every key has finished. Returns the keys that failed again.
+pub(super) fn retry_and_wait<L: WorkerLocator>(
+    ChangeArgs {
+        which: selection,
+        common,
+        ..
+    }: &ChangeArgs<L>,
+    mut command: Command,
+    out: &mut dyn Write,
+    err: &mut dyn Write,
+) -> Result<(), CommandError> {
+    let replayed = runtime()?.block_on(async {
+        let store = ParkingAccess::open(&common.config, command.changes()).await?;
+        if command.changes() && store.is_stopped_worker() {
+            return Err(failed(NO_WORKER));
+        }
+        let destination = selection.resolve(&mut command, &store, err).await?;
+        let selected = (&command, destination.as_deref());
+        let report = store
+            .run(selected, SkipUnit::Item, &WorkerHistory::default(), err)
+            .await?
+            .report;
+        let failed = if report.changed {
+            watch(&store, selected, &report, err).await?
+        } else {
+            Vec::new()
+        };
+        Ok(ReplayReport { report, failed })
+    })?;
+    let keys = replayed.report.keys.len() as u64;
+    let failed_again = replayed.failed.len() as u64;
+    print::buffered(out, |out| match (common.json, replayed.report.changed) {
+        (true, _) => print::json(&replayed, out),
+        (false, false) => print::report(&command, &replayed.report, &[], out),
+        (false, true) => {
+            print::table(&replayed.failed, out)?;
+            writeln!(
+                out,
+                "{} of {} unparked",
+                keys - failed_again,
+                count(keys, "key")
+            )
+        }
+    })?;
+    match failed_again {
+        0 => Ok(()),
+        _ => Err(failed(format!(
+            "{} parked again\nhint: `{} parked show` prints the errors",
+            count(failed_again, "key"),
+            program::name()
+        ))),
+    }
+}
+
+/// Waits until the retry of every key has finished. Returns the keys that failed again.
 async fn watch(
     store: &ParkingAccess,
     (command, destination): (&Command, Option<&str>),
@@ -124,7 +144,7 @@ async fn watch(
     let mut reported = amount(&remaining);
     let mut reported_at = Instant::now();
     let mut moved_at = Instant::now();
-    let _ = writeln!(err, "replaying {reported}");
+    let _ = writeln!(err, "retrying {reported}");
     let mut list = Command::default();
     let mut failed = Vec::new();
     list.which.key.clone_from(&command.which.key);
@@ -141,7 +161,7 @@ async fn watch(
                 (
                     code,
                     format!(
-                        "{}\nthe replay continues without this command: see `parked list`",
+                        "{}\nthe retry continues without this command: see `parked list`",
                         message.trim_end()
                     ),
                 )
@@ -169,12 +189,15 @@ async fn watch(
     Ok(failed)
 }
 
-/// Removes the keys whose replay has finished, according to `page`, from `remaining`. Returns whether all replayed keys on
+/// Removes the keys whose retry has finished, according to `page`, from `remaining`. Returns whether all retried keys on
 /// the page have finished.
 fn settle(remaining: &mut BTreeMap<String, u64>, page: Report, failed: &mut Vec<Row>) -> bool {
+    // The API's `next` is not a key.
+    let last = page.keys.last().map_or("", |row| &row.key);
     let later = page
         .next
-        .map(|last| remaining.split_off(&format!("{last}\0")));
+        .as_ref()
+        .map(|_| remaining.split_off(&format!("{last}\0")));
     let covered = std::mem::replace(remaining, later.unwrap_or_default());
     let before = remaining.len();
     for row in page

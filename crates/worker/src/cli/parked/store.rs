@@ -1,7 +1,8 @@
-//! Gives commands access to the parking store: a DynamoDB table, a PostgreSQL database, a stopped worker's file, or the
-//! admin listener of the running worker that has the file open.
+//! Gives commands access to the parking store: a DynamoDB table, a PostgreSQL database, a stopped worker's file, the
+//! admin listener of the running worker that has the file open, or the management API.
 
 use std::io::Write;
+use std::sync::Arc;
 use std::time::Duration;
 
 use hookgate_delivery::clock::wall_ms;
@@ -15,11 +16,12 @@ use hookgate_parking::file::FileParking;
 use http::{Method, StatusCode};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use tokio::task::spawn_blocking;
 use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at};
 
 use super::print::count;
 use crate::cli::admin_client::{COMMAND_TIMEOUT, send_request};
-use crate::cli::source::WorkerLocator;
+use crate::cli::source::{RemoteParking, WorkerLocator};
 use crate::cli::{CommandError, failed};
 use crate::config::admin::AdminEndpoint;
 
@@ -29,10 +31,14 @@ pub(super) const PROGRESS: Duration = Duration::from_secs(2);
 pub(crate) enum ParkingAccess {
     Store(AnyParking),
     Worker(Box<AdminEndpoint>),
+    Remote(Arc<dyn RemoteParking>),
 }
 
 impl ParkingAccess {
     pub async fn open(config: &impl WorkerLocator, writes: bool) -> Result<Self, CommandError> {
+        if let Some(remote) = outside_runtime(|| config.remote_parking())? {
+            return Ok(Self::Remote(remote));
+        }
         let (settings, proxy) = outside_runtime(|| config.parking())?;
         let opened = match &settings {
             ParkingSettings::File(directory) => {
@@ -73,6 +79,13 @@ impl ParkingAccess {
                 let page = Box::pin(command.page_in(parking, scope, unit, &related, wall_ms()));
                 return page.await.map_err(failed);
             }
+            (Self::Remote(remote), _) => {
+                let remote = Arc::clone(remote);
+                let command = command.clone();
+                let destination = destination.map(str::to_owned);
+                let page = move || remote.page(&command, destination.as_deref(), unit);
+                return spawn_blocking(page).await.map_err(failed)?;
+            }
             // An older worker, which would remove all items of a split event, rejects this path.
             (Self::Worker(worker), _) if command.what == CommandKind::Skip => {
                 return post(worker, "/parked/skip-page", &(destination, unit, command)).await;
@@ -93,6 +106,7 @@ impl ParkingAccess {
         match self {
             Self::Store(parking) => parking.audit(limit).await.map_err(failed),
             Self::Worker(worker) => post(worker, "/parked/audit", &limit).await,
+            Self::Remote(remote) => outside_runtime(|| remote.audit(limit)),
         }
     }
 

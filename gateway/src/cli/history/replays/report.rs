@@ -6,8 +6,9 @@ use hookgate_history::{Replay, ReplayFailure, ReplayOutcome, ReplayRequest, Repl
 use hookgate_message::escape;
 use serde_json::{Value, json};
 
+use crate::cli::history::arguments::arguments;
 use crate::cli::history::show::{details, write_field};
-use crate::cli::history::{count, filter, time};
+use crate::cli::history::{count, time};
 use crate::cli::table;
 
 /// Describes where and how a job sends its events.
@@ -75,7 +76,7 @@ pub(super) fn write_list(replays: &[Replay], now: u64, out: &mut dyn Write) -> i
             replay.state(now).name(),
             &format!("{}/{}", progress.counts.done(), progress.total),
             request.to.as_deref().unwrap_or("-"),
-            &filter::arguments(&request.filter),
+            &arguments(&request.filter),
         ]
         .map(escape::line)
     };
@@ -99,7 +100,7 @@ pub(super) fn write_request(replay: &Replay, out: &mut dyn Write) -> io::Result<
         out,
     )?;
     write_field("reason", &request.reason, out)?;
-    write_field("events", &filter::arguments(&request.filter), out)?;
+    write_field("events", &arguments(&request.filter), out)?;
     write_field("sent", &plan(request), out)?;
     match (&replay.cancelled, replay.finished_at) {
         (Some((at, actor)), _) => {

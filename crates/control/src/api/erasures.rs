@@ -1,0 +1,100 @@
+//! The route that erases events from the history.
+//!
+//! The audit record is written first, so no erasure lacks one. It does not name the event.
+
+use std::sync::Arc;
+
+use axum::http::StatusCode;
+use axum::response::Response;
+use hookgate_history::Filter;
+use hookgate_message::Name;
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+
+use super::extract::{DryRun, JsonBody};
+use super::reply;
+use super::scoped::Scoped;
+use super::state::ApiState;
+use crate::operations::call::Call;
+use crate::operations::scope::check_terms;
+use crate::problem::{ApiError, ApiResult};
+
+pub(super) fn routes() -> OpenApiRouter<Arc<ApiState>> {
+    OpenApiRouter::new().routes(routes!(erase_events))
+}
+
+/// Selects either one event, or all of a tenant's.
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct Erasure {
+    /// The tenant, which need not exist any more.
+    tenant: String,
+    /// The name of the event's source.
+    source: Option<String>,
+    /// The provider's id, the `ce-id`, or the id of one of the event's deliveries.
+    id: Option<String>,
+    /// Selects all events, duplicates and rejections of the tenant.
+    all: Option<bool>,
+}
+
+/// The result of an erasure.
+#[derive(Serialize, ToSchema)]
+struct ErasureResult {
+    /// The number of events.
+    erased: u64,
+}
+
+/// Erases events from the history. This does not stop their delivery, and continues if the client disconnects.
+#[utoipa::path(
+    post, path = "/erasures", tag = "events", params(DryRun), request_body = Erasure,
+    responses((status = OK, description = "The result", body = ErasureResult)),
+)]
+async fn erase_events(
+    all: Scoped,
+    call: Call,
+    JsonBody(erasure): JsonBody<Erasure>,
+) -> ApiResult<Response> {
+    let Erasure {
+        tenant,
+        source,
+        id,
+        all: is_all,
+    } = erasure;
+    check_terms([("id", &id)])?;
+    for (field, name) in [("tenant", Some(&tenant)), ("source", source.as_ref())] {
+        if name.is_some_and(|name| Name::new(name).is_none()) {
+            return Err(ApiError::invalid(
+                field,
+                "a name consists of lower-case letters, digits and hyphens",
+            ));
+        }
+    }
+    match (&source, &id, is_all) {
+        (Some(_), Some(_), None | Some(false)) | (None, None, Some(true)) => {}
+        _ => {
+            return Err(ApiError::invalid(
+                "all",
+                "set either `source` and `id`, or `all`",
+            ));
+        }
+    }
+    let is_dry_run = call.is_dry_run;
+    if !is_dry_run {
+        all.audit_of(&tenant, "erase", "events".into()).await?;
+    }
+    let within = Filter {
+        source,
+        ..Filter::for_tenant(&tenant)
+    };
+    let now = all.now();
+    let erased = all
+        .history(move |store, _| Ok(store.erase(id.as_deref(), &within, is_dry_run, now, drop)?));
+    Ok(reply::json(
+        StatusCode::OK,
+        &ErasureResult {
+            erased: erased.await?,
+        },
+    ))
+}

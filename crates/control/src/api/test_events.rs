@@ -1,0 +1,155 @@
+//! The route that sends a test event to a source.
+//!
+//! The event is signed with the source's secret, so an application cannot distinguish it from a provider's. A tenant token
+//! may therefore send one only to a source whose secret it could also replace.
+
+use std::sync::Arc;
+
+use axum::extract::Path;
+use axum::http::StatusCode;
+use axum::response::Response;
+use data_encoding::BASE64;
+use serde::Deserialize;
+use utoipa::ToSchema;
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+use uuid::Uuid;
+
+use super::extract::{DryRun, JsonBody};
+use super::reply;
+use super::scoped::Scoped;
+use super::state::ApiState;
+use crate::host::ingest::{TestDelivery, TestEvent, TestEventError};
+use crate::operations::call::Call;
+use crate::problem::{ApiError, ApiResult};
+
+const NOT_SERVED: &str = "the source accepts no deliveries now\nhint: check that its tenant is not disabled, and that its secrets can be read";
+
+pub(super) fn routes() -> OpenApiRouter<Arc<ApiState>> {
+    OpenApiRouter::new().routes(routes!(send_test_event))
+}
+
+/// Changes to the sample event of a source's provider.
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct TestEventSettings {
+    /// The event's id. Default: `test-` and a new UUID.
+    id: Option<String>,
+    /// Headers as `NAME: VALUE`, which are added or replace the sample's. `{id}` and `{timestamp}` are substituted.
+    headers: Option<Vec<String>>,
+    /// A body to send instead of the sample's.
+    body: Option<String>,
+    /// Like `body`, for one that is not UTF-8.
+    body_base64: Option<String>,
+}
+
+/// Returns whether a value could expand to the signature, which in some schemes is the secret itself.
+fn has_other_placeholder(value: &str) -> bool {
+    let is_allowed = |rest: &str| {
+        ["id}", "timestamp", "\""]
+            .iter()
+            .any(|start| rest.starts_with(start))
+    };
+    !value.split('{').skip(1).all(is_allowed)
+}
+
+fn header(text: &str) -> ApiResult<(String, String)> {
+    match text.split_once(':') {
+        None => Err(ApiError::invalid(
+            "headers",
+            "write each header as NAME: VALUE",
+        )),
+        Some(_) if has_other_placeholder(text) => Err(ApiError::invalid(
+            "headers",
+            "only `{id}` and `{timestamp}` can be substituted",
+        )),
+        Some((name, value)) => Ok((name.trim().to_owned(), value.trim().to_owned())),
+    }
+}
+
+impl TestEventSettings {
+    fn into_event(self, tenant: String, source: String) -> ApiResult<TestEvent> {
+        if self.id.as_ref().is_some_and(|id| id.contains(['{', '}'])) {
+            return Err(ApiError::invalid("id", "the value must have no braces"));
+        }
+        let invalid = |message: &str| ApiError::invalid("body_base64", message);
+        let body = match (self.body, self.body_base64) {
+            (Some(_), Some(_)) => return Err(invalid("set either `body` or `body_base64`")),
+            (None, Some(text)) => Some(
+                BASE64
+                    .decode(text.as_bytes())
+                    .map_err(|_| invalid("the value is not base64"))?,
+            ),
+            (text, None) => text.map(String::into_bytes),
+        };
+        let headers = self.headers.iter().flatten().map(|text| header(text));
+        Ok(TestEvent {
+            tenant,
+            source,
+            headers: headers.collect::<ApiResult<_>>()?,
+            id: self
+                .id
+                .unwrap_or_else(|| format!("test-{}", Uuid::now_v7())),
+            body,
+        })
+    }
+}
+
+/// Signs the sample event of a source's provider, and processes it as a delivery. It reaches the destinations like any other.
+#[utoipa::path(
+    post, path = "/tenants/{tenant}/sources/{name}/test", tag = "sources", params(("tenant" = String, Path), ("name" = String, Path), DryRun),
+    request_body = TestEventSettings,
+    responses((status = OK, description = "The result, also of a rejected delivery. A dry run sends nothing", body = TestDelivery)),
+)]
+async fn send_test_event(
+    tenant: Scoped,
+    Path((tenant_name, name)): Path<(String, String)>,
+    call: Call,
+    JsonBody(settings): JsonBody<TestEventSettings>,
+) -> ApiResult<Response> {
+    if !tenant.scope.has_source(&name) {
+        return Err(ApiError::not_found("source"));
+    }
+    if !tenant.scope.may_change_source(&name) {
+        return Err(ApiError::forbidden(
+            "",
+            "only an admin token may send a test event to a source that a tenant token cannot change",
+        ));
+    }
+    let object = format!("sources/{name}");
+    let event = settings.into_event(tenant_name, name)?;
+    if call.is_dry_run {
+        return Ok(reply::json(StatusCode::OK, &TestDelivery::default()));
+    }
+    tenant.audit("test", object).await?;
+    tenant.refresh().await;
+    let delivery = tenant.delivery(|host| async move {
+        host.send_test_event(event)
+            .await
+            .map_err(|error| match error {
+                TestEventError::NotServed => ApiError::conflict(NOT_SERVED),
+                TestEventError::Unsigned(message) => ApiError::conflict(message),
+            })
+    });
+    Ok(reply::json(StatusCode::OK, &delivery.await?))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_header_can_expand_to_the_signature() {
+        for value in [
+            "x: {signature}",
+            "x: a{signature:hex}",
+            "x: {{id}}",
+            "x: {sig{id}",
+        ] {
+            assert!(header(value).is_err(), "{value}");
+        }
+        for value in ["x: {id}.{timestamp:ms}", r#"x: {"a":{"b":"{id}"}}"#] {
+            assert!(header(value).is_ok(), "{value}");
+        }
+    }
+}

@@ -1,0 +1,143 @@
+//! Runs the management API's operations on this process's gateway: test events and claims.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use hookgate_backend::Backend as _;
+use hookgate_backend::delivery::Delivery;
+use hookgate_backend::store::claims;
+use hookgate_control::{EventClaim, IngestHost, TestDelivery, TestEvent, TestEventError};
+use hookgate_ingest::tenants::ReadySource;
+use hookgate_plugin_host::WasmPlugin;
+use hookgate_plugin_host::sample::{self, SampleError, SampleRequest, SampleValues};
+use hookgate_process::log::LogContext;
+use hookgate_providers::uploads::InstalledPlugins as _;
+use tokio::time::{Instant, timeout};
+use uuid::Uuid;
+
+use super::TenantHost;
+use super::plugins::TenantPlugins;
+
+const CLAIM_STORE_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Returns the plugin that a source runs. The file's tenants use no uploads.
+fn plugin_of(
+    source: &ReadySource,
+    plugins: &TenantPlugins,
+    is_in_file: bool,
+) -> Option<Arc<WasmPlugin>> {
+    let name = &source.plugin.manifest().name;
+    let uploaded = (!is_in_file).then(|| plugins.uploads.provider(name, &*plugins.context));
+    match uploaded.flatten() {
+        Some(uploaded) => uploaded.ok(),
+        None => plugins.context.installed(name),
+    }
+}
+
+fn unsigned(error: &SampleError) -> TestEventError {
+    // The error's own hint is for the command line.
+    let text = error.to_string();
+    let cause = text.lines().next().unwrap_or_default();
+    TestEventError::Unsigned(format!(
+        "no test event can be signed: {cause}\nhint: send one from the provider instead"
+    ))
+}
+
+fn to_delivery(request: SampleRequest, values: &SampleValues) -> Delivery {
+    let path = request.target.split('?').next().unwrap_or_default();
+    Delivery {
+        id: Uuid::now_v7(),
+        received_at: values.now_ms,
+        method: request.method,
+        rest: path
+            .strip_prefix(&values.path)
+            .unwrap_or_default()
+            .to_owned(),
+        target: request.target,
+        headers: request.headers,
+        body: request.body,
+    }
+}
+
+#[async_trait]
+impl IngestHost for TenantHost {
+    async fn send_test_event(&self, event: TestEvent) -> Result<TestDelivery, TestEventError> {
+        let gateway = self.gateway.upgrade().ok_or(TestEventError::NotServed)?;
+        let tenants = gateway.tenants.load_full();
+        let source = tenants
+            .find(&event.tenant, &event.source)
+            .ok_or(TestEventError::NotServed)?;
+        let is_in_file = tenants.is_in_file(&event.tenant);
+        let mut values = SampleValues {
+            path: format!("/in/{}/{}", event.tenant, event.source),
+            id: event.id,
+            now_ms: 0,
+            headers: event.headers,
+            body: event.body.map(Into::into),
+        };
+        let plugins = self.plugins();
+        let signer = Arc::clone(source);
+        let clock = Arc::clone(&gateway.clock);
+        let signed = tokio::task::spawn_blocking(move || {
+            let ready = signer
+                .state
+                .as_ref()
+                .map_err(|_| TestEventError::NotServed)?;
+            let plugin = plugin_of(ready, &plugins, is_in_file).ok_or(TestEventError::NotServed)?;
+            values.now_ms = clock.wall_ms();
+            let request =
+                sample::sign(&plugin, &ready.setup, &values).map_err(|error| unsigned(&error))?;
+            Ok((request.shown_target(), to_delivery(request, &values)))
+        });
+        let (target, delivery) = signed.await.unwrap_or(Err(TestEventError::NotServed))?;
+        let method = delivery.method.to_string();
+        let context = LogContext {
+            tenant: source.tenant.clone(),
+            source: source.name.clone(),
+            delivery: delivery.id,
+            sender: None,
+        };
+        let id = delivery.id.to_string();
+        let work = gateway.deliver(source, Arc::new(delivery), Instant::now(), Arc::new(()));
+        let outcome = context.during(Box::pin(work)).await;
+        source.metrics.record_outcome(outcome.label());
+        let manifest = source
+            .state
+            .as_ref()
+            .ok()
+            .map(|ready| ready.plugin.manifest());
+        let response = outcome.into_response(manifest);
+        let headers = response
+            .headers
+            .iter()
+            .map(|(name, value)| format!("{name}: {value}"));
+        Ok(TestDelivery {
+            headers: headers
+                .chain([format!("hookgate-delivery: {id}")])
+                .collect(),
+            delivery: id,
+            method,
+            target,
+            status: response.status,
+            body: String::from_utf8_lossy(&response.body).into_owned(),
+        })
+    }
+
+    fn claim_key(&self, event: &str) -> Option<String> {
+        claims::key_of(event)
+    }
+
+    async fn claim(&self, key: &str, forgets: bool) -> Result<EventClaim, String> {
+        let gateway = self.gateway.upgrade().ok_or("the gateway has stopped")?;
+        let inspect = Box::pin(claims::inspect(gateway.backend.store(), key, forgets));
+        let report = timeout(CLAIM_STORE_TIMEOUT, inspect)
+            .await
+            .map_err(|_| "the claim store did not respond in time")?
+            .map_err(|error| error.to_string())?;
+        Ok(EventClaim {
+            claim: report.claim.map(|claim| serde_json::json!(claim)),
+            forgotten: report.forgotten,
+        })
+    }
+}

@@ -1,0 +1,63 @@
+//! Finds and forgets claims through the management API. A provider's id is looked up in the history, because a search of a
+//! remote claim store would read all of it.
+
+use std::collections::BTreeSet;
+
+use hookgate_backend::delivery::Identity;
+use hookgate_backend::store::claims::{ClaimReport, parse_event};
+use hookgate_control::Event;
+use http::{Method, StatusCode};
+use serde_json::json;
+
+use super::{ClaimsError, FoundClaim};
+use crate::cli::admin_client::AdminClientError;
+use crate::cli::api::{ApiClient, parse, with_query};
+
+fn inspect(api: &ApiClient, event: &str, forgets: bool) -> Result<ClaimReport, AdminClientError> {
+    if forgets {
+        parse(api.call(Method::POST, "claims/forget", &json!({ "event": event }))?)
+    } else {
+        api.read(&with_query("claims", [("event", Some(event.to_owned()))]))
+    }
+}
+
+pub(super) fn find(
+    api: &ApiClient,
+    event: &str,
+    key: &str,
+    forgets: bool,
+) -> Result<FoundClaim, ClaimsError> {
+    let mut found = FoundClaim {
+        report: inspect(api, key, forgets)?,
+        unsearched: None,
+    };
+    let named =
+        parse_event(event).filter(|named| !matches!(named.identity(), Identity::Distinct(..)));
+    let (None, Some(named)) = (&found.report.claim, named) else {
+        return Ok(found);
+    };
+    let path = api.scoped(Some(named.tenant().as_str()), "events")?;
+    let id = event.splitn(3, '/').nth(2).map(str::to_owned);
+    let events: Vec<Event> = match api.get(&with_query(
+        &path,
+        [("source", Some(named.source().to_string())), ("id", id)],
+    )) {
+        Ok(mut page) => parse(page["items"].take())?,
+        // The history is off, or the tenant does not exist.
+        Err(AdminClientError::Api(StatusCode::CONFLICT | StatusCode::NOT_FOUND, _)) => Vec::new(),
+        Err(error) => return Err(error.into()),
+    };
+    let ids: BTreeSet<_> = events.into_iter().map(|event| event.id).collect();
+    match &Vec::from_iter(ids)[..] {
+        [] => found.unsearched = Some("the history has no event with it"),
+        [id] => {
+            found.report = inspect(
+                api,
+                &format!("{}/{}/{id}", named.tenant(), named.source()),
+                forgets,
+            )?
+        }
+        ids => return Err(ClaimsError::Ambiguous(ids.to_vec())),
+    }
+    Ok(found)
+}

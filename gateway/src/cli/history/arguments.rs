@@ -1,0 +1,58 @@
+//! Converts a filter to the arguments, or the API's parameters, that select the same events.
+
+use hookgate_history::Filter;
+
+use super::time;
+
+/// Returns the conditions that have the same name in both, which are all but the tenant and the fields.
+fn conditions(filter: &Filter) -> [(&'static str, Option<String>); 8] {
+    [
+        ("source", filter.source.clone()),
+        ("type", filter.kind.clone()),
+        ("id", filter.id.clone()),
+        ("key", filter.key.clone()),
+        ("state", filter.state.map(|state| state.name().to_owned())),
+        ("destination", filter.destination.clone()),
+        ("since", filter.since.map(time)),
+        ("until", filter.until.map(time)),
+    ]
+}
+
+fn fields(filter: &Filter) -> impl Iterator<Item = String> {
+    (filter.fields.iter()).map(|(pointer, value)| format!("{pointer}={value}"))
+}
+
+/// Returns the API's parameters. The tenant belongs in the path.
+pub(super) fn parameters(filter: &Filter) -> Vec<(&'static str, Option<String>)> {
+    let fields = fields(filter).reduce(|all, next| format!("{all}\n{next}"));
+    conditions(filter)
+        .into_iter()
+        .chain([("field", fields)])
+        .collect()
+}
+
+pub(super) fn arguments(filter: &Filter) -> String {
+    let all: Vec<_> = [("tenant", filter.tenant.clone())]
+        .into_iter()
+        .chain(conditions(filter))
+        .chain(fields(filter).map(|field| ("field", Some(field))))
+        .filter_map(|(name, value)| Some(format!("--{name} {}", quoted(&value?))))
+        .collect();
+    if all.is_empty() {
+        "--all".into()
+    } else {
+        all.join(" ")
+    }
+}
+
+/// Quotes a value for a POSIX shell, if it needs that.
+fn quoted(value: &str) -> String {
+    if value
+        .chars()
+        .all(|character| character.is_ascii_alphanumeric() || "-_.:/=@".contains(character))
+    {
+        value.to_owned()
+    } else {
+        format!("'{}'", value.replace('\'', r"'\''"))
+    }
+}

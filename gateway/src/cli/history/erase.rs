@@ -1,0 +1,97 @@
+//! `hookgate history erase`: erases one event, or everything about a tenant.
+
+use std::io::Write;
+
+use hookgate_history::Filter;
+use hookgate_message::escape;
+
+use super::access::History;
+use super::progress::Progress;
+use super::{SourceFilter, count, find, trimmed, write_json};
+use crate::cli::admin_client::AdminClientError;
+use crate::cli::api::OptionalApi;
+
+/// The arguments of `history erase`.
+#[derive(Debug, clap::Args)]
+#[command(group = clap::ArgGroup::new("what").required(true).args(["id", "all"]))]
+pub struct EraseCommand {
+    /// The provider's id, the ce-id, or the id of one of the event's deliveries
+    #[arg(value_parser = trimmed)]
+    id: Option<String>,
+    #[command(flatten)]
+    within: SourceFilter,
+    #[command(flatten)]
+    api: OptionalApi,
+    /// Erase all events, duplicates and rejections of the tenant
+    #[arg(long, requires = "tenant", conflicts_with = "source")]
+    all: bool,
+    /// Count the events without erasing them
+    #[arg(long)]
+    dry_run: bool,
+    /// Print one JSON object with `erased` and `dry_run`
+    #[arg(long)]
+    json: bool,
+}
+
+impl EraseCommand {
+    /// Returns the filter for the only source that has an event with this id.
+    fn source_of(
+        &self,
+        history: &mut History,
+        id: &str,
+        err: &mut dyn Write,
+    ) -> Result<Filter, AdminClientError> {
+        let (timelines, _) = find(history, id, &self.within, err)?;
+        let source = &timelines[0].source;
+        if let Some(other) = timelines.iter().find(|timeline| timeline.source != *source) {
+            let source = escape::line(source);
+            let other = escape::line(&other.source);
+            return Err(AdminClientError::Absent(format!(
+                "both {source} and {other} have an event with this id\nhint: select one with `--source`"
+            )));
+        }
+        Ok(Filter {
+            source: Some(source.clone()),
+            ..Filter::default()
+        })
+    }
+
+    pub(super) fn run(
+        &self,
+        out: &mut dyn Write,
+        err: &mut dyn Write,
+    ) -> Result<(), AdminClientError> {
+        let mut history = self.within.open(&self.api)?;
+        let within = match &self.id {
+            Some(id) => self.source_of(&mut history, id, err)?,
+            None => self.within.filter(),
+        };
+        let mut line = Progress::new(err);
+        let progress =
+            move |erased| line.show(|| format!("{} erased so far", count(erased, "event")));
+        let erased = history.erase(self.id.as_deref(), &within, self.dry_run, progress)?;
+        if self.json {
+            return Ok(write_json(
+                &serde_json::json!({ "erased": erased, "dry_run": self.dry_run }),
+                out,
+            )?);
+        }
+        let verb = if self.dry_run {
+            "would erase"
+        } else {
+            "erased"
+        };
+        let rest = within.tenant.map(|tenant| {
+            format!(
+                " of {}, and its duplicates and rejections",
+                escape::line(&tenant)
+            )
+        });
+        Ok(writeln!(
+            out,
+            "{verb} {}{}",
+            count(erased, "event"),
+            rest.unwrap_or_default()
+        )?)
+    }
+}

@@ -1,0 +1,225 @@
+//! Runs the `parked` commands through the management API.
+
+use hookgate_control::{ParkedKey, ParkedPage};
+use hookgate_delivery::item::ItemPosition;
+use hookgate_delivery::parking::command::{
+    Audit, Command, CommandKind, DetailedReport, Report, Row, SkipUnit, SkippedPart,
+};
+use hookgate_delivery::parking::{KeyState, ParkedEvent};
+use hookgate_worker::hosted::commands::{CommandError, RemoteParking, operator};
+use http::Method;
+use serde_json::{Value, json};
+
+use crate::cli::admin_client::AdminClientError;
+use crate::cli::api::{ApiClient, NO_WHO, parse, with_query};
+use crate::cli::history::time;
+use crate::cli::{CONFIG, FAILED};
+
+/// The maximum number of keys in a page, and of events that are shown of one key.
+const MAX_ITEMS: usize = 100;
+
+type Result<T> = std::result::Result<T, AdminClientError>;
+
+pub(super) struct ApiParking(pub ApiClient);
+
+pub(super) fn command_error(error: AdminClientError) -> CommandError {
+    match error {
+        AdminClientError::Config(problems) => (CONFIG, problems.to_string()),
+        error => (FAILED, format!("error: {error}")),
+    }
+}
+
+fn to_row(key: ParkedKey) -> Row {
+    let first = key.events.into_iter().next().unwrap_or_default();
+    Row {
+        key: key.key,
+        state: if key.retrying {
+            KeyState::Retry
+        } else {
+            KeyState::Parked
+        },
+        since: key.since.0,
+        events: key.count,
+        source: if key.tenant.is_empty() {
+            String::new()
+        } else {
+            format!("/{}/{}", key.tenant, key.source)
+        },
+        kind: first.kind,
+        first: first.id,
+        sequence: key.sequence,
+        // The API omits the empty name, which a failure without a destination has.
+        destination: first
+            .destination
+            .or_else(|| first.error.as_ref().map(|_| String::new())),
+        error: first.error,
+        attempts: first.attempts,
+        all: Vec::new(),
+    }
+}
+
+fn skipped_parts(key: &ParkedKey) -> Vec<SkippedPart> {
+    let part = |destination: &String, item| SkippedPart {
+        key: key.key.clone(),
+        id: key
+            .events
+            .first()
+            .map(|first| first.id.clone())
+            .unwrap_or_default(),
+        destination: (!destination.is_empty()).then(|| destination.clone()),
+        item,
+    };
+    let items = key.skipped_items.iter().map(|item| {
+        part(
+            &item.destination,
+            Some(ItemPosition {
+                number: item.number,
+                count: item.count,
+            }),
+        )
+    });
+    items
+        .chain(key.skipped_whole_at.iter().map(|name| part(name, None)))
+        .collect()
+}
+
+impl ApiParking {
+    /// Returns the path and the filter of a command. Only a tenant token uses the routes of one tenant, so that an admin
+    /// also finds the keys of a tenant that has been removed.
+    fn selection(
+        &self,
+        command: &Command,
+        destination: Option<&str>,
+    ) -> Result<(String, Vec<(&'static str, Option<String>)>)> {
+        let mut source = command.which.source.as_deref();
+        let mut tenant = self.0.own_tenant()?;
+        if let Some((named, name)) = source
+            .and_then(|source| source.split_once('/'))
+            .filter(|_| tenant.is_some())
+        {
+            source = Some(name);
+            tenant = Some(named).filter(|named| *named != "*");
+        }
+        let filter = vec![
+            ("key", command.which.key.clone()),
+            ("source", source.map(str::to_owned)),
+            ("type", command.which.kind.clone()),
+            ("since", command.which.since.map(time)),
+            ("until", command.which.until.map(time)),
+            ("id", command.id.clone()),
+            ("destination", destination.map(str::to_owned)),
+        ];
+        Ok((self.0.scoped(tenant, "parked")?, filter))
+    }
+
+    fn list(&self, command: &Command, destination: Option<&str>) -> Result<ParkedPage> {
+        let (path, mut parameters) = self.selection(command, destination)?;
+        parameters.extend([
+            ("after", command.after.clone()),
+            (
+                "limit",
+                command.limit.map(|limit| limit.min(MAX_ITEMS).to_string()),
+            ),
+            ("events", Some("0".into())),
+        ]);
+        self.0.read(&with_query(&path, parameters))
+    }
+
+    /// Returns the events of one key.
+    fn events(
+        &self,
+        key: &str,
+        command: &Command,
+        destination: Option<&str>,
+    ) -> Result<Vec<ParkedEvent>> {
+        let mut one = command.clone();
+        one.which.key = Some(key.to_owned());
+        let (path, mut parameters) = self.selection(&one, destination)?;
+        let count = command.events.unwrap_or(MAX_ITEMS);
+        parameters.extend([
+            ("events", Some(count.to_string())),
+            ("records", Some("true".into())),
+        ]);
+        let page: ParkedPage = self.0.read(&with_query(&path, parameters))?;
+        let events = page.items.into_iter().flat_map(|key| key.events);
+        events.filter_map(|event| event.record).map(parse).collect()
+    }
+
+    fn change(
+        &self,
+        action: &str,
+        command: &Command,
+        destination: Option<&str>,
+        unit: SkipUnit,
+    ) -> Result<ParkedPage> {
+        if command.who != operator(None) {
+            return Err(AdminClientError::other(NO_WHO));
+        }
+        let (path, filter) = self.selection(command, destination)?;
+        let filter: Value = filter
+            .into_iter()
+            .filter_map(|(name, value)| Some((name, value?)))
+            .collect();
+        let mut body = json!({
+            "action": action, "filter": filter, "after": command.after, "reason": command.reason,
+            "whole_event": unit == SkipUnit::Event,
+        });
+        let rate = if command.what == CommandKind::Replay {
+            "total_rate"
+        } else {
+            "rate"
+        };
+        body[rate] = command.rate.into();
+        let path = format!("{path}?dry_run={}", command.dry_run);
+        parse(self.0.call(Method::POST, &path, &body)?)
+    }
+
+    fn report(
+        &self,
+        command: &Command,
+        destination: Option<&str>,
+        unit: SkipUnit,
+    ) -> Result<DetailedReport> {
+        let page = match command.what {
+            CommandKind::List | CommandKind::Show => self.list(command, destination),
+            CommandKind::Retry | CommandKind::Replay => {
+                self.change("retry", command, destination, unit)
+            }
+            CommandKind::Stop => self.change("stop", command, destination, unit),
+            CommandKind::Skip => self.change("skip", command, destination, unit),
+            CommandKind::Drop => self.change("drop", command, destination, unit),
+        }?;
+        let skipped = page.items.iter().flat_map(skipped_parts).collect();
+        let mut keys: Vec<_> = page.items.into_iter().map(to_row).collect();
+        if command.what == CommandKind::Show {
+            for row in &mut keys {
+                row.all = self.events(&row.key, command, destination)?;
+            }
+        }
+        let report = Report {
+            changed: command.changes() && !keys.is_empty(),
+            keys,
+            next: page.next,
+            spared: page.spared.into_iter().map(to_row).collect(),
+        };
+        Ok(DetailedReport { report, skipped })
+    }
+}
+
+impl RemoteParking for ApiParking {
+    fn page(
+        &self,
+        command: &Command,
+        destination: Option<&str>,
+        unit: SkipUnit,
+    ) -> std::result::Result<DetailedReport, CommandError> {
+        self.report(command, destination, unit)
+            .map_err(command_error)
+    }
+
+    fn audit(&self, limit: usize) -> std::result::Result<Vec<Audit>, CommandError> {
+        let list = self.0.get(&format!("parked/audit?limit={limit}"));
+        list.and_then(|mut list| parse(list["items"].take()))
+            .map_err(command_error)
+    }
+}
