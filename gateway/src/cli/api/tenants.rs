@@ -1,4 +1,12 @@
-//! `hookgate tenants`: creates, lists, pauses and deletes tenants, and sets their limits, routing and queue.
+//! `hookgate tenants`: creates, lists, pauses and deletes tenants, sets their limits, routing and queue, and keeps
+//! them in a file.
+
+mod apply;
+mod export;
+mod file;
+mod plan;
+mod progress;
+mod secrets;
 
 use std::io::Write;
 
@@ -57,6 +65,10 @@ pub enum TenantsCommand {
     },
     /// Print a tenant's SQS queue, or move the tenant to another one while keeping its order
     Queue(QueueArgs),
+    /// Print tenants as a TOML file for version control, without their secrets
+    Export(export::ExportArgs),
+    /// Make the tenants that a file names match it, and print the differences
+    Apply(apply::ApplyArgs),
 }
 
 fn set_state(
@@ -82,6 +94,31 @@ fn print_state(tenant: &Value, out: &mut dyn Write) -> std::io::Result<()> {
         print::text(&tenant["name"]),
         print::text(&tenant["state"])
     )
+}
+
+fn limits(
+    named: &NamedTenant,
+    settings: &SettingsArgs,
+    out: &mut dyn Write,
+    err: &mut dyn Write,
+) -> Result<(), AdminClientError> {
+    let client = named.api.connect()?;
+    let path = format!("tenants/{}/limits", named.tenant);
+    let body = if settings.is_empty() {
+        client.get(&path)?
+    } else {
+        update(&client, &path, "Limits", settings)?
+    };
+    client.print(&body, out, |out| {
+        print::fields("", &body["settings"], out)?;
+        let verb = if settings.dry_run {
+            "would come"
+        } else {
+            "come"
+        };
+        writeln!(out, "any other limits {verb} from [limits]")?;
+        print::warnings(&body, err)
+    })
 }
 
 impl ApiCommand for TenantsCommand {
@@ -147,24 +184,9 @@ impl ApiCommand for TenantsCommand {
                 })
             }
             Self::Queue(arguments) => arguments.call(out, err),
-            Self::Limits { named, settings } => {
-                let (client, path) = locate(named)?;
-                let body = if settings.is_empty() {
-                    client.get(&format!("{path}/limits"))?
-                } else {
-                    update(&client, &format!("{path}/limits"), "Limits", settings)?
-                };
-                client.print(&body, out, |out| {
-                    print::fields("", &body["settings"], out)?;
-                    let verb = if settings.dry_run {
-                        "would come"
-                    } else {
-                        "come"
-                    };
-                    writeln!(out, "any other limits {verb} from [limits]")?;
-                    print::warnings(&body, err)
-                })
-            }
+            Self::Export(arguments) => arguments.call(out, err),
+            Self::Apply(arguments) => arguments.call(out, err),
+            Self::Limits { named, settings } => limits(named, settings, out, err),
         }
     }
 }

@@ -1,0 +1,105 @@
+//! `hookgate tenants export`: reads tenants from the management API, and prints them without their secrets.
+
+use std::io::Write;
+
+use http::StatusCode;
+use serde_json::{Value, json};
+
+use super::file::{self, COLLECTIONS, OWN_FIELDS, TABLES};
+use super::progress::StepCounter;
+use super::secrets;
+use crate::cli::admin_client::AdminClientError;
+use crate::cli::api::{ApiArgs, ApiClient, ApiCommand, name};
+
+/// The arguments of `tenants export`.
+#[derive(Debug, clap::Args)]
+pub struct ExportArgs {
+    /// The tenants to export [default: all tenants of the management API]
+    #[arg(value_name = "TENANT", value_parser = name)]
+    tenants: Vec<String>,
+    #[command(flatten)]
+    api: ApiArgs,
+}
+
+fn is_deleted(tenant: &Value) -> bool {
+    matches!(tenant["state"].as_str(), Some("deleting" | "deleted"))
+}
+
+/// Returns `null` if there is nothing at `path`.
+fn find(client: &ApiClient, path: &str) -> Result<Value, AdminClientError> {
+    match client.get(path) {
+        Err(AdminClientError::Api(status, _)) if status == StatusCode::NOT_FOUND => Ok(Value::Null),
+        other => other,
+    }
+}
+
+/// Returns all settings of a tenant, or `null` if it does not exist. Empty tables and collections are omitted.
+pub(super) fn read_tenant(client: &ApiClient, name: &str) -> Result<Value, AdminClientError> {
+    let path = format!("tenants/{name}");
+    let found = find(client, &path)?;
+    if found.is_null() || is_deleted(&found) {
+        return Ok(Value::Null);
+    }
+    if found["managed_by"] != "api" {
+        return Err(AdminClientError::Absent(format!(
+            "the configuration file defines the tenant `{name}`\nhint: `export` and `apply` are for the tenants of the management API"
+        )));
+    }
+    let mut tenant: Value = OWN_FIELDS
+        .iter()
+        .filter_map(|field| Some((field.clone(), found.get(field)?.clone())))
+        .collect();
+    for table in TABLES {
+        // Release 0.3.0 has no routing settings.
+        let body = find(client, &format!("{path}/{table}"))?;
+        if file::entries(&body["settings"]).next().is_some() {
+            tenant[table] = body["settings"].clone();
+        }
+    }
+    for collection in COLLECTIONS {
+        let body = client.get(&format!("{path}/{collection}"))?;
+        for item in body["items"].as_array().into_iter().flatten() {
+            let object = item["name"].as_str().unwrap_or_default();
+            tenant[collection][object] = item["settings"].clone();
+        }
+    }
+    Ok(tenant)
+}
+
+impl ApiCommand for ExportArgs {
+    fn call(&self, out: &mut dyn Write, err: &mut dyn Write) -> Result<(), AdminClientError> {
+        let client = self.api.connect()?;
+        let mut names = self.tenants.clone();
+        if names.is_empty() {
+            let body = client.list("tenants", None)?;
+            let all = body["items"].as_array().into_iter().flatten();
+            let own = all.filter(|tenant| tenant["managed_by"] == "api" && !is_deleted(tenant));
+            names.extend(own.filter_map(|tenant| tenant["name"].as_str().map(str::to_owned)));
+        }
+        let mut progress = StepCounter::new("reading tenants", names.len());
+        let mut document = json!({ "tenants": {} });
+        for name in &names {
+            let mut tenant = read_tenant(&client, name)?;
+            progress.advance(err);
+            if tenant.is_null() {
+                // A tenant of the list may have been deleted meanwhile.
+                if self.tenants.is_empty() {
+                    continue;
+                }
+                return Err(AdminClientError::Absent(format!(
+                    "there is no tenant `{name}`\nhint: `hookgate tenants list` shows the tenants"
+                )));
+            }
+            for collection in COLLECTIONS {
+                let objects = tenant.get_mut(collection).and_then(Value::as_object_mut);
+                for (_, settings) in objects.into_iter().flatten() {
+                    *settings = secrets::masked(collection, settings);
+                }
+            }
+            document["tenants"][name] = tenant;
+        }
+        client.print(&document, out, |out| {
+            out.write_all(file::to_toml(&document["tenants"]).as_bytes())
+        })
+    }
+}

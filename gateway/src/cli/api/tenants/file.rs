@@ -1,0 +1,281 @@
+//! Reads and writes the file of `tenants export` and `tenants apply`.
+//!
+//! In memory, a tenant is a JSON object with its own fields, the [`TABLES`], and the [`COLLECTIONS`] of named objects.
+
+use std::collections::BTreeMap;
+use std::fmt::Write as _;
+use std::sync::LazyLock;
+
+use hookgate_config::document::described;
+use hookgate_config::problem::{KeyPath, nearest};
+use hookgate_control::RoutingSettings;
+use hookgate_message::escape;
+use hookgate_plugin_host::file::json_text;
+use hookgate_schema::{DestinationSettings, Limits, RouteSettings, SourceSettings};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use serde_json::{Map, Value, json};
+
+/// The settings that every tenant has exactly once.
+pub(super) const TABLES: [&str; 2] = ["limits", "routing"];
+
+/// The kinds of named objects.
+pub(super) const COLLECTIONS: [&str; 3] = ["sources", "destinations", "routes"];
+
+/// The fields of the tenant itself, such as `state`. `inherit` is an instruction, not a setting.
+pub(super) static OWN_FIELDS: LazyLock<Vec<String>> = LazyLock::new(|| {
+    let document = hookgate_control::openapi();
+    let fields = entries(&document["components"]["schemas"]["TenantSettings"]["properties"]);
+    let names = fields.map(|(name, _)| name.clone());
+    names.filter(|name| name != "inherit").collect()
+});
+
+const HEADER: &str = "\
+# Tenants of the management API, for `hookgate tenants apply`.
+# \"stored\" keeps a secret. Give a new one as \"env:NAME\" or \"file:PATH\".
+";
+
+/// Returns the entries of an object. Other values have none.
+pub(super) fn entries(value: &Value) -> impl Iterator<Item = (&String, &Value)> {
+    value.as_object().into_iter().flatten()
+}
+
+/// Returns the values in an object by their dotted TOML keys.
+pub(super) fn flatten(object: &Value) -> BTreeMap<String, Value> {
+    let mut found = BTreeMap::new();
+    for (name, value) in entries(object) {
+        if entries(value).next().is_some() {
+            for (rest, inner) in flatten(value) {
+                found.insert(format!("{}.{rest}", key(name)), inner);
+            }
+        } else if !value.is_null() {
+            found.insert(key(name), value.clone());
+        }
+    }
+    found
+}
+
+fn is_bare(name: &str) -> bool {
+    let is_valid = |byte: u8| byte.is_ascii_alphanumeric() || b"-_".contains(&byte);
+    !name.is_empty() && name.bytes().all(is_valid)
+}
+
+/// Formats a TOML key.
+pub(super) fn key(name: &str) -> String {
+    if is_bare(name) {
+        name.to_owned()
+    } else {
+        inline(&json!(name))
+    }
+}
+
+/// Formats a value as one line of TOML. Unlike the `toml` crate, this escapes every character that could mislead a
+/// terminal or a reviewer.
+pub(super) fn inline(value: &Value) -> String {
+    match value {
+        Value::Array(items) => {
+            let items: Vec<_> = items.iter().map(inline).collect();
+            format!("[{}]", items.join(", "))
+        }
+        Value::Object(fields) if !fields.is_empty() => {
+            let pairs: Vec<_> = fields
+                .iter()
+                .map(|(name, value)| format!("{} = {}", key(name), inline(value)))
+                .collect();
+            format!("{{ {} }}", pairs.join(", "))
+        }
+        other => escape::line(&other.to_string()),
+    }
+}
+
+/// Returns the file for these tenants, whose secrets must be masked.
+pub(super) fn to_toml(tenants: &Value) -> String {
+    let mut text = HEADER.to_owned();
+    let mut section = |title: &str, settings: &Value| {
+        let _ = writeln!(text, "\n[tenants.{title}]");
+        for (name, value) in flatten(settings) {
+            let _ = writeln!(text, "{name} = {}", inline(&value));
+        }
+    };
+    for (name, tenant) in entries(tenants) {
+        let name = key(name);
+        let own: Value = entries(tenant)
+            .filter(|(field, _)| OWN_FIELDS.contains(*field))
+            .map(|(field, value)| (field.clone(), value.clone()))
+            .collect();
+        section(&name, &own);
+        for table in TABLES {
+            if let Some(settings) = tenant.get(table) {
+                section(&format!("{name}.{table}"), settings);
+            }
+        }
+        for collection in COLLECTIONS {
+            for (object, settings) in entries(&tenant[collection]) {
+                section(&format!("{name}.{collection}.{}", key(object)), settings);
+            }
+        }
+    }
+    text
+}
+
+/// Parses TOML or JSON, and returns the tenants by name, with their settings as the API would return them. An error
+/// quotes no value, which may be a secret.
+pub(super) fn parse(bytes: &[u8]) -> Result<Value, String> {
+    let text = json_text(bytes).map_err(|_| "the file is not UTF-8 text")?;
+    let text = text.replace("\r\n", "\n");
+    let mut root: Value = if text.trim_start().starts_with('{') {
+        serde_json::from_str(&text).map_err(|error| format!("the file is not JSON: {error}"))?
+    } else {
+        let table = toml::from_str::<toml::Table>(&text).map_err(|error| {
+            let before = error.span().and_then(|span| text.get(..span.start));
+            let line = before.unwrap_or_default().matches('\n').count() + 1;
+            format!("line {line}: {}", error.message().trim_end())
+        })?;
+        from_toml(toml::Value::Table(table))
+    };
+    remove_nulls(&mut root);
+    if let Some((name, _)) = entries(&root).find(|(name, _)| *name != "tenants") {
+        return Err(format!(
+            "{}: unknown key\nhint: the file has only [tenants.NAME] sections, as `hookgate tenants export` writes them",
+            key(name)
+        ));
+    }
+    let none = json!({});
+    named("tenants", root.get("tenants").unwrap_or(&none), tenant)
+}
+
+fn from_toml(value: toml::Value) -> Value {
+    match value {
+        toml::Value::Datetime(time) => Value::String(time.to_string()),
+        toml::Value::Array(items) => items.into_iter().map(from_toml).collect(),
+        toml::Value::Table(table) => table
+            .into_iter()
+            .map(|(name, value)| (name, from_toml(value)))
+            .collect(),
+        other => json!(other),
+    }
+}
+
+fn remove_nulls(value: &mut Value) {
+    if let Value::Object(fields) = value {
+        fields.retain(|_, field| !field.is_null());
+        fields.values_mut().for_each(remove_nulls);
+    }
+}
+
+/// Converts each entry of the table at `path`. `convert` gets the entry's path, name and value.
+fn map_table(
+    path: &str,
+    table: &Value,
+    convert: impl Fn(&str, &str, &Value) -> Result<Value, String>,
+) -> Result<Value, String> {
+    if !table.is_object() {
+        return Err(format!(
+            "{path}: the value must be a table\nhint: a source, destination or route has a name, as in [tenants.shop.routes.all]"
+        ));
+    }
+    let mut converted = Map::new();
+    for (name, value) in entries(table) {
+        let value = convert(&format!("{path}.{}", key(name)), name, value)?;
+        converted.insert(name.clone(), value);
+    }
+    Ok(Value::Object(converted))
+}
+
+/// Converts a table whose keys become segments of a URL.
+fn named(
+    path: &str,
+    table: &Value,
+    convert: fn(&str, &Value) -> Result<Value, String>,
+) -> Result<Value, String> {
+    map_table(path, table, |path, name, value| {
+        if is_bare(name) {
+            convert(path, value)
+        } else {
+            Err(format!(
+                "{path}: a name consists of letters, digits and hyphens"
+            ))
+        }
+    })
+}
+
+fn tenant(path: &str, table: &Value) -> Result<Value, String> {
+    map_table(path, table, |path, name, value| match name {
+        "limits" => normalize::<Limits>(path, value),
+        "routing" => normalize::<RoutingSettings>(path, value),
+        "sources" => named(path, value, normalize::<SourceSettings>),
+        "destinations" => named(path, value, normalize::<DestinationSettings>),
+        "routes" => named(path, value, normalize::<RouteSettings>),
+        _ if OWN_FIELDS.iter().any(|field| field == name) => {
+            // The API trims text.
+            let trimmed = value.as_str().map(str::trim);
+            Ok(trimmed.map_or_else(|| value.clone(), Value::from))
+        }
+        _ => {
+            let own = OWN_FIELDS.iter().map(String::as_str);
+            let hint = nearest(name, "valid keys", own.chain(TABLES).chain(COLLECTIONS));
+            Err(format!("{path}: unknown key\nhint: {hint}"))
+        }
+    })
+}
+
+/// Converts settings as the API does, so that a value that it stores in another form is no difference. The keys are
+/// converted one by one, so that an error can name its key.
+fn normalize<T: Serialize + DeserializeOwned>(path: &str, table: &Value) -> Result<Value, String> {
+    map_table(path, table, |path, name, value| {
+        let parsed: T = serde_json::from_value(json!({ name: value })).map_err(|error| {
+            let problem = described(KeyPath::default(), &error.to_string());
+            let hint = problem.hint.map(|hint| format!("\nhint: {hint}"));
+            format!("{path}: {}{}", problem.what, hint.unwrap_or_default())
+        })?;
+        let mut settings = json!(parsed);
+        remove_nulls(&mut settings);
+        Ok(settings[name].take())
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_written_file_is_read_back_unchanged_also_as_json_and_with_crlf() {
+        let tenants = json!({ "shop": {
+            "state": "paused",
+            "limits": { "rate": "600/m", "burst": 10 },
+            "destinations": { "app": {
+                "headers": { "x.y": "a \"b\" \\ \u{1b}[2J \u{202e} \u{7f}" },
+                "template": { "body": "one\r\ntwo\n", "headers": {} },
+                "transform_options": { "rules": [{ "a b": 1.5 }, []] },
+            } },
+            "routes": { "none": { "to": [] } },
+        } });
+        let text = to_toml(&tenants);
+        assert!(text.is_ascii() && !text.contains('\u{1b}'), "{text}");
+        let windows = format!("\u{feff}{}", text.replace('\n', "\r\n"));
+        for text in [text, windows, json!({ "tenants": tenants }).to_string()] {
+            assert_eq!(parse(text.as_bytes()).unwrap(), tenants, "{text}");
+        }
+    }
+
+    #[test]
+    fn an_error_names_its_place_and_quotes_no_value() {
+        for (text, expected) in [
+            ("[tenants.a]\nstate = hush", "line 2: "),
+            ("[server]\nlisten = 'hush'", "server: unknown key"),
+            ("[tenants.'a/b']", "tenants.\"a/b\": a name"),
+            ("[tenants.a]\nstat = 'hush'", "tenants.a.stat: unknown key"),
+            ("[[tenants.a.routes]]", "tenants.a.routes: the value must"),
+            (
+                "[tenants.a.destinations.b]\nsecrets = 'hush'",
+                "tenants.a.destinations.b.secrets: the value is a string",
+            ),
+        ] {
+            let error = parse(text.as_bytes()).unwrap_err();
+            assert!(
+                error.starts_with(expected) && !error.contains("hush"),
+                "{error}"
+            );
+        }
+    }
+}

@@ -1,0 +1,317 @@
+//! Compares a tenant of the file with that of the API, and orders the changes so that every event always has its routes.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+
+use serde_json::{Value, json};
+
+use super::file::{COLLECTIONS, OWN_FIELDS, TABLES, entries, flatten};
+use super::secrets;
+
+/// The place of a change among those of its tenant.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Stage {
+    /// Creates or stops the tenant, or changes its other fields.
+    Tenant,
+    Limits,
+    Destination,
+    /// Pauses the tenant while several routes change, because an event could match none of them in between.
+    Hold,
+    NewRoute,
+    /// `unmatched = "skip"` follows the routes that select more types, and precedes those that may select fewer.
+    SkipUnmatched,
+    ChangedRoute,
+    Source,
+    Routing,
+    DeletedSource,
+    DeletedRoute,
+    /// Ends the pause of [`Self::Hold`].
+    Release,
+    Activation,
+    DeletedDestination,
+}
+
+/// One request that changes something. It has no `Debug`, because `after` may have the values of secrets.
+pub(super) struct PlannedChange {
+    pub tenant: String,
+    /// The path after `/api/v1/`.
+    pub path: String,
+    pub stage: Stage,
+    /// The settings on which the plan is based, or `null` for a new object.
+    pub before: Value,
+    /// The settings to send, or `null` for a deletion.
+    pub after: Value,
+    /// The keys that differ, each with `from` and `to` if it has such a value. Secrets are masked.
+    pub fields: Vec<Value>,
+    /// Whether the API can validate the change before the earlier ones are applied.
+    pub is_checkable: bool,
+}
+
+impl PlannedChange {
+    pub(super) fn action(&self) -> &'static str {
+        match (&self.before, &self.after) {
+            (Value::Null, _) => "create",
+            (_, Value::Null) => "delete",
+            _ => "update",
+        }
+    }
+}
+
+/// The changes of one tenant.
+pub(super) struct TenantPlan<'a> {
+    name: &'a str,
+    wanted: &'a Value,
+    /// `null` for a new tenant.
+    current: &'a Value,
+    pub changes: Vec<PlannedChange>,
+    /// The paths of the objects that the file lacks, and that are kept.
+    pub unlisted: Vec<String>,
+}
+
+fn differences(before: &Value, after: &Value) -> Vec<Value> {
+    let [before, after] = [before, after].map(flatten);
+    let keys: BTreeSet<_> = before.keys().chain(after.keys()).collect();
+    let mut fields = Vec::new();
+    for key in keys {
+        let [from, to] = [&before, &after].map(|values| values.get(key));
+        if from != to {
+            let mut field = json!({ "key": key });
+            for (side, value) in [("from", from), ("to", to)] {
+                if let Some(value) = value {
+                    field[side] = value.clone();
+                }
+            }
+            fields.push(field);
+        }
+    }
+    fields
+}
+
+impl<'a> TenantPlan<'a> {
+    /// Plans the changes, and reads the secrets that they need. Their files are relative to `directory`.
+    pub(super) fn new(
+        name: &'a str,
+        [wanted, current]: [&'a Value; 2],
+        prunes: bool,
+        directory: &Path,
+    ) -> Result<Self, String> {
+        let mut plan = Self {
+            name,
+            wanted,
+            current,
+            changes: Vec::new(),
+            unlisted: Vec::new(),
+        };
+        plan.compare_tables(prunes);
+        for collection in COLLECTIONS {
+            plan.compare_listed(collection, directory)?;
+            plan.compare_unlisted(collection, prunes)?;
+        }
+        plan.compare_own_fields();
+        plan.changes.sort_by_key(|change| change.stage);
+        Ok(plan)
+    }
+
+    /// Adds a change, unless the settings are equal. `rest` is the path below the tenant's.
+    fn add(&mut self, stage: Stage, rest: &[&str], before: &Value, after: &Value) {
+        if before == after {
+            return;
+        }
+        let collection = rest.first().copied().unwrap_or_default();
+        let [old, new] = [before, after].map(|settings| secrets::masked(collection, settings));
+        let needs_new_destination = entries(&self.wanted["destinations"]).any(|(name, _)| {
+            self.current["destinations"][name].is_null() && self.sends_to(after, name)
+        });
+        let has_tenant = stage == Stage::Tenant || !self.current.is_null();
+        let mut segments = vec!["tenants", self.name];
+        segments.extend_from_slice(rest);
+        self.changes.push(PlannedChange {
+            tenant: self.name.to_owned(),
+            path: segments.join("/"),
+            stage,
+            before: before.clone(),
+            after: after.clone(),
+            fields: differences(&old, &new),
+            is_checkable: has_tenant
+                && !needs_new_destination
+                && stage != Stage::DeletedDestination,
+        });
+    }
+
+    fn sends_to(&self, route: &Value, destination: &str) -> bool {
+        let full_name = format!("{}/{destination}", self.name);
+        let names = route["to"].as_array().into_iter().flatten();
+        names
+            .filter_map(Value::as_str)
+            .any(|name| name == destination || name == full_name)
+    }
+
+    fn compare_tables(&mut self, prunes: bool) {
+        let (wanted, current) = (self.wanted, self.current);
+        let empty = json!({});
+        for table in TABLES {
+            let [before, after] =
+                [current, wanted].map(|tenant| tenant.get(table).unwrap_or(&empty));
+            let stage = match table {
+                "limits" => Stage::Limits,
+                _ if after["unmatched"] == "skip" => Stage::SkipUnmatched,
+                _ => Stage::Routing,
+            };
+            if prunes || wanted.get(table).is_some() {
+                self.add(stage, &[table], before, after);
+            } else if before != after {
+                self.unlisted.push(format!("tenants/{}/{table}", self.name));
+            }
+        }
+    }
+
+    fn compare_listed(&mut self, collection: &str, directory: &Path) -> Result<(), String> {
+        let (wanted, current) = (self.wanted, self.current);
+        for (name, settings) in entries(&wanted[collection]) {
+            let before = &current[collection][name];
+            let after = secrets::resolved(collection, settings, before, directory)
+                .map_err(|rest| format!("tenants.{}.{collection}.{name}{rest}", self.name))?;
+            let stage = match collection {
+                "sources" => Stage::Source,
+                "destinations" => Stage::Destination,
+                _ if before.is_null() => Stage::NewRoute,
+                _ => Stage::ChangedRoute,
+            };
+            self.add(stage, &[collection, name.as_str()], before, &after);
+        }
+        Ok(())
+    }
+
+    fn compare_unlisted(&mut self, collection: &str, prunes: bool) -> Result<(), String> {
+        let (tenant, wanted, current) = (self.name, self.wanted, self.current);
+        let stage = match collection {
+            "sources" => Stage::DeletedSource,
+            "routes" => Stage::DeletedRoute,
+            _ => Stage::DeletedDestination,
+        };
+        for (name, before) in entries(&current[collection]) {
+            if wanted[collection].get(name).is_some() {
+                continue;
+            }
+            if !prunes {
+                let path = format!("tenants/{tenant}/{collection}/{name}");
+                self.unlisted.push(path);
+                continue;
+            }
+            if stage == Stage::DeletedDestination
+                && let Some((route, _)) =
+                    entries(&wanted["routes"]).find(|(_, route)| self.sends_to(route, name))
+            {
+                return Err(format!(
+                    "tenants.{tenant}.routes.{route}: `--prune` would delete its destination `{name}`\nhint: add the destination to the file"
+                ));
+            }
+            self.add(stage, &[collection, name.as_str()], before, &Value::Null);
+        }
+        Ok(())
+    }
+
+    /// A field that the file omits keeps its value, as in the API. The changes of the routes must be known.
+    fn compare_own_fields(&mut self) {
+        let (wanted, current) = (self.wanted, self.current);
+        let (mut before, mut after) = (json!({}), json!({}));
+        for (field, value) in entries(wanted).filter(|(field, _)| OWN_FIELDS.contains(*field)) {
+            let is_still_unset = current[field].is_null() && value.as_str() == Some("");
+            if current[field] != *value && !is_still_unset {
+                before[field] = current[field].clone();
+                after[field] = value.clone();
+            }
+        }
+        if current.is_null() {
+            self.add(Stage::Tenant, &[], &Value::Null, &after);
+            return;
+        }
+        let stage = match after.get("state").and_then(Value::as_str) {
+            Some("active") => Stage::Activation,
+            _ => Stage::Tenant,
+        };
+        self.add(stage, &[], &before, &after);
+        let stays_active = current["state"] == "active" && after.get("state").is_none();
+        let changes = self.changes.iter();
+        let routes = changes.filter(|change| change.stage == Stage::ChangedRoute);
+        if stays_active && routes.count() > 1 {
+            let [active, paused] = ["active", "paused"].map(|state| json!({ "state": state }));
+            self.add(Stage::Hold, &[], &active, &paused);
+            self.add(Stage::Release, &[], &paused, &active);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn steps(wanted: &Value, current: &Value, prunes: bool) -> Result<Vec<String>, String> {
+        let plan = TenantPlan::new("a", [wanted, current], prunes, Path::new(""))?;
+        let changes = plan.changes.iter();
+        Ok(changes
+            .map(|change| format!("{} {}", change.action(), change.path))
+            .map(|step| step.replace("tenants/", ""))
+            .collect())
+    }
+
+    fn shop(destination: &str, state: &str) -> Value {
+        json!({
+            "state": state,
+            "sources": { destination: { "plugin": "github" } },
+            "destinations": { destination: { "url": "https://a" } },
+            "routes": { destination: { "to": [destination] } },
+        })
+    }
+
+    #[test]
+    fn routes_exist_before_their_sources_and_after_their_destinations() {
+        assert_eq!(
+            steps(&shop("new", "active"), &shop("old", "paused"), true).unwrap(),
+            [
+                "create a/destinations/new",
+                "create a/routes/new",
+                "create a/sources/new",
+                "delete a/sources/old",
+                "delete a/routes/old",
+                "update a",
+                "delete a/destinations/old",
+            ]
+        );
+    }
+
+    #[test]
+    fn only_pruning_removes_objects_and_limits_that_the_file_lacks() {
+        let current =
+            json!({ "state": "paused", "limits": { "burst": 1 }, "routes": { "b": { "to": [] } } });
+        assert!(steps(&json!({}), &current, false).unwrap().is_empty());
+        assert_eq!(
+            steps(&json!({}), &current, true).unwrap(),
+            ["update a/limits", "delete a/routes/b"]
+        );
+        let route = json!({ "routes": { "all": { "to": ["a/old"] } } });
+        let error = steps(&route, &shop("old", "active"), true).unwrap_err();
+        assert!(error.contains("its destination `old`"), "{error}");
+    }
+
+    #[test]
+    fn an_active_tenant_is_paused_while_several_routes_change() {
+        let tenant = |first: &str, second: &str| {
+            let [b, c] = [first, second].map(|kind| json!({ "type": kind, "to": [] }));
+            json!({ "state": "active", "routes": { "b": b, "c": c } })
+        };
+        assert_eq!(
+            steps(&tenant("y", "x"), &tenant("x", "y"), false).unwrap(),
+            [
+                "update a",
+                "update a/routes/b",
+                "update a/routes/c",
+                "update a"
+            ]
+        );
+        assert_eq!(
+            steps(&tenant("z", "y"), &tenant("x", "y"), false).unwrap(),
+            ["update a/routes/b"]
+        );
+    }
+}

@@ -1,0 +1,204 @@
+//! Keeps the values of secrets out of an exported file, and fills them in when the file is applied.
+
+use std::path::Path;
+
+use hookgate_schema::api::{ApiValue as _, Kind};
+use hookgate_schema::{DestinationSettings, SourceSettings};
+use hookgate_settings::secret::SecretRef;
+use serde::Deserialize as _;
+use serde_json::Value;
+
+use super::file::key;
+use crate::cli::api::settings::read_secret;
+
+/// Stands for a value that the control store has.
+const STORED: &str = "stored";
+
+/// Stands for a value that has been read on this machine.
+const NEW: &str = "(a new secret)";
+
+/// Changes the values of one field. The second argument has the values that the API has there.
+type FieldEdit<'a> = dyn Fn(&[Value], &[Value]) -> Result<Vec<Value>, String> + 'a;
+
+fn kind_of(collection: &str) -> Kind {
+    match collection {
+        "sources" => SourceSettings::KIND,
+        "destinations" => DestinationSettings::KIND,
+        _ => Kind::Object,
+    }
+}
+
+fn as_list(value: &Value) -> &[Value] {
+    match value {
+        Value::Array(items) => items,
+        Value::Null => &[],
+        one => std::slice::from_ref(one),
+    }
+}
+
+/// Edits each field that has secrets. An error starts with the rest of the field's path.
+fn edit_fields(
+    kind: Kind,
+    value: &mut Value,
+    current: &Value,
+    edit: &FieldEdit<'_>,
+) -> Result<(), String> {
+    if matches!(kind, Kind::Secret | Kind::List(Kind::Secret)) {
+        let edited = edit(as_list(value), as_list(current));
+        let mut edited = edited.map_err(|message| format!(": {message}"))?;
+        *value = if value.is_array() {
+            Value::Array(edited)
+        } else {
+            edited.pop().unwrap_or_default()
+        };
+        return Ok(());
+    }
+    for (name, inner) in value.as_object_mut().into_iter().flatten() {
+        let inner_kind = match kind {
+            Kind::Map(entry) => *entry,
+            _ => kind.field(name).map_or(Kind::Object, |field| field.kind),
+        };
+        edit_fields(inner_kind, inner, &current[name.as_str()], edit)
+            .map_err(|rest| format!(".{}{rest}", key(name)))?;
+    }
+    Ok(())
+}
+
+fn is_stored(secret: &Value) -> bool {
+    secret.get(STORED).is_some()
+}
+
+/// Returns whether this is a previous value, which a rotation accepts for some time.
+fn is_expiring(secret: &Value) -> bool {
+    secret.get("expires_at").is_some()
+}
+
+/// Returns an object's settings without the values and ids of its secrets, so that a rotation changes nothing in them.
+pub(super) fn masked(collection: &str, settings: &Value) -> Value {
+    let mask = |secret: &Value| match secret {
+        Value::String(_) => Value::from(NEW),
+        _ if is_stored(secret) => Value::from(STORED),
+        _ => secret.clone(),
+    };
+    let mut settings = settings.clone();
+    // The edit cannot fail.
+    let _ = edit_fields(
+        kind_of(collection),
+        &mut settings,
+        &Value::Null,
+        &|secrets, _| {
+            let lasting = secrets.iter().filter(|secret| !is_expiring(secret));
+            Ok(lasting.map(mask).collect())
+        },
+    );
+    settings
+}
+
+/// Returns the settings to send for an object of the file. `current` has those of the API, if the object exists. The
+/// path of a secret's file is relative to `directory`. An error starts with the rest of the field's path.
+pub(super) fn resolved(
+    collection: &str,
+    wanted: &Value,
+    current: &Value,
+    directory: &Path,
+) -> Result<Value, String> {
+    let [old, new] = [current, wanted]
+        .map(|settings| DestinationSettings::deserialize(settings).unwrap_or_default());
+    // The API sends no stored secret to another address.
+    let is_moved = collection == "destinations" && old.addresses() != new.addresses();
+    let usable = if is_moved { &Value::Null } else { current };
+    let mut settings = wanted.clone();
+    edit_fields(
+        kind_of(collection),
+        &mut settings,
+        usable,
+        &|secrets, known| resolve_field(secrets, known, directory),
+    )?;
+    Ok(settings)
+}
+
+/// Keeps the stored values if the file lists as many. Otherwise reads the file's references.
+fn resolve_field(
+    wanted: &[Value],
+    current: &[Value],
+    directory: &Path,
+) -> Result<Vec<Value>, String> {
+    let mut stored = current
+        .iter()
+        .filter(|secret| is_stored(secret) && !is_expiring(secret));
+    let stored_count = stored.clone().count();
+    let listed_count = wanted.iter().filter(|secret| secret.is_string()).count();
+    let mut values = Vec::new();
+    for secret in wanted {
+        let Some(text) = secret.as_str().map(str::trim) else {
+            values.push(secret.clone());
+            continue;
+        };
+        let reference = SecretRef::parse(text).filter(|found| found.at_aws().is_none());
+        values.push(match reference {
+            Some(reference) if listed_count != stored_count => {
+                read_secret(&reference.below(directory).to_string())?
+            }
+            None if text != STORED => {
+                return Err("give the secret as \"env:NAME\" or \"file:PATH\", or keep it with \"stored\"".into());
+            }
+            None if listed_count < stored_count => {
+                return Err("the field has more stored values than the file lists\n\
+                    hint: give those that remain as \"env:NAME\" or \"file:PATH\"".into());
+            }
+            _ => stored.next().cloned().ok_or(
+                "there is no stored value to keep, because the secret is new or the destination's address changes\n\
+                 hint: give it as \"env:NAME\" or \"file:PATH\"",
+            )?,
+        });
+    }
+    for (position, secret) in current.iter().enumerate() {
+        if is_expiring(secret) && !values.is_empty() && !values.contains(secret) {
+            values.insert(position.min(values.len()), secret.clone());
+        }
+    }
+    Ok(values)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_rotation_changes_nothing_in_the_file_and_survives_it() {
+        let current = json!({ "options": { "a": "stored" }, "secrets": { "secret": [
+            { "stored": "1" }, { "stored": "2", "expires_at": "2030-01-01T00:00:00Z" }, { "reference": "env:A" },
+        ] } });
+        let exported = masked("sources", &current);
+        assert_eq!(
+            exported["secrets"]["secret"],
+            json!(["stored", { "reference": "env:A" }])
+        );
+        let applied = resolved("sources", &exported, &current, Path::new(""));
+        assert_eq!(applied.unwrap(), current);
+    }
+
+    #[test]
+    fn a_reference_is_read_only_if_no_stored_value_can_be_kept() {
+        let directory = tempfile::tempdir().unwrap();
+        std::fs::write(directory.path().join("key"), "hush\r\n").unwrap();
+        let current = json!({ "url": "https://a", "secrets": [{ "stored": "1" }] });
+        let resolve = |url: &str, secrets: &[&str]| {
+            let wanted = json!({ "url": url, "secrets": secrets });
+            resolved("destinations", &wanted, &current, directory.path())
+                .map(|settings| settings["secrets"].clone())
+        };
+        let kept = resolve("https://a", &["file:missing"]);
+        assert_eq!(kept.unwrap(), current["secrets"]);
+        let added = resolve("https://a", &["file:key", "stored"]);
+        assert_eq!(added.unwrap(), json!(["hush", { "stored": "1" }]));
+        let moved = resolve("https://b", &["file:key"]);
+        assert_eq!(moved.unwrap(), json!(["hush"]));
+        let error = resolve("https://b", &["stored"]).unwrap_err();
+        assert!(error.starts_with(".secrets: there is no stored"), "{error}");
+        let error = resolve("https://a", &["hush"]).unwrap_err();
+        assert!(error.contains("env:NAME") && !error.contains("hush"));
+    }
+}
