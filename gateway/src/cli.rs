@@ -17,6 +17,7 @@ mod help;
 mod history;
 mod init;
 mod json_lines;
+mod json_report;
 mod listen;
 mod output;
 mod overview;
@@ -28,7 +29,6 @@ mod recovery;
 #[cfg(test)]
 mod reference;
 mod rejects;
-mod replay;
 mod routes;
 mod send;
 mod serve;
@@ -47,6 +47,7 @@ use api::ApiCommand as _;
 use clap::{CommandFactory as _, Parser, Subcommand};
 use hookgate_process::log::LogFormat;
 pub use json_lines::{JsonLines, wants_json};
+use json_report::WithJson;
 use output::IgnoreBrokenPipe;
 
 /// Exit code for success.
@@ -88,13 +89,13 @@ pub enum Command {
     Status(status::StatusCommand),
     /// Copy all stores on this machine to a directory, whether or not the gateway is running
     #[command(after_help = help::BACKUP)]
-    Backup(backup::BackupCommand),
+    Backup(WithJson<backup::BackupCommand>),
     /// Verify a backup and restore its stores, while the gateway is stopped
     #[command(after_help = recovery::RESTORE_HELP)]
-    Restore(recovery::RestoreCommand),
+    Restore(WithJson<recovery::RestoreCommand>),
     /// Keep all that is intact in a damaged queue, parking file or history, and list what is lost
     #[command(after_help = recovery::REPAIR_HELP)]
-    Repair(recovery::RepairCommand),
+    Repair(WithJson<recovery::RepairCommand>),
     /// Continue after the loss of a store
     #[command(subcommand, after_help = stores::HELP, mut_subcommands(|command| command.after_help(stores::HELP)))]
     Stores(stores::StoresCommand),
@@ -108,13 +109,13 @@ pub enum Command {
     #[command(subcommand, after_help = help::REPLAYS)]
     Replays(history::replays::ReplaysCommand),
     /// Show which deliveries were rejected and why
-    #[command(subcommand, after_help = help::REJECTS)]
+    #[command(subcommand, alias = "rejections", after_help = help::REJECTS)]
     Rejects(rejects::RejectsCommand),
-    /// Inspect, replay or drop parked events (events that failed permanently, and later events with the same key)
+    /// Inspect, retry, skip or drop parked events (events that failed permanently, and later events with the same key)
     #[command(subcommand, after_help = help::PARKED, mut_subcommands(|command| command.after_help(help::PARKED)))]
     Parked(worker::ParkedCommand),
-    /// List, create, pause or delete tenants, or set their limits, through the management API
-    #[command(subcommand, after_help = help::TENANTS, mut_subcommands(|command| command.after_help(help::TENANTS)))]
+    /// List, create, pause, delete, export or apply tenants, or set their limits, through the management API
+    #[command(subcommand, after_help = help::TENANTS, mut_subcommands(help::for_tenants))]
     Tenants(api::tenants::TenantsCommand),
     /// List, create, change or delete a tenant's sources through the management API
     #[command(subcommand, after_help = help::SOURCES, mut_subcommands(|command| command.after_help(help::SOURCES)))]
@@ -130,7 +131,7 @@ pub enum Command {
     Tokens(api::tokens::TokensCommand),
     /// Create Hookgate's tables in each PostgreSQL database, or upgrade them to this release's schema version
     #[command(after_help = help::MIGRATE)]
-    Migrate(worker::MigrateCommand),
+    Migrate(WithJson<worker::MigrateCommand>),
     /// Manage consumers' access to the embedded queue
     #[command(subcommand, after_help = help::QUEUE)]
     Queue(queue::QueueCommand),
@@ -146,18 +147,18 @@ pub enum Command {
     /// Print the events that a local or remote gateway accepts, and post copies to your application
     #[command(after_help = help::LISTEN)]
     Listen(listen::ListenCommand),
-    /// Run a proxy in front of a gateway and save each raw delivery as a file for `replay` and `plugin test`
+    /// Run a proxy in front of a gateway and save each raw delivery as a file for `record send` and `plugin test`
     #[command(after_help = help::RECORD)]
     Record(record::RecordCommand),
-    /// Send recorded deliveries to a running gateway again
-    #[command(after_help = help::REPLAY)]
-    Replay(replay::ReplayCommand),
+    /// The earlier name of `record send`
+    #[command(hide = true, after_help = help::RECORD_SEND)]
+    Replay(WithJson<record::send::SendRecordedCommand>),
     /// List the built-in providers and those in the plugin directory
     #[command(after_help = help::PROVIDERS)]
     Providers(providers::ProvidersCommand),
-    /// Build, inspect and test plugins
+    /// Build, inspect, test and upload plugins
     #[command(subcommand, after_help = help::PLUGIN)]
-    Plugin(plugin::PluginCommand),
+    Plugin(plugin::AnyPluginCommand),
     /// Print a shell completion script
     #[command(after_help = help::COMPLETIONS)]
     Completions(hookgate_process::shell::Completions),
@@ -191,10 +192,20 @@ pub fn run(command: Command, out: &mut dyn Write, err: &mut dyn Write) -> u8 {
     match command {
         Command::Init(command) => init::run(&command, out, err),
         Command::Status(command) => status::run(&command, out, err),
-        Command::Backup(command) => backup::run(&command, out, err),
+        Command::Backup(WithJson { command, json }) => {
+            json_report::run(json, out, |out, report| {
+                backup::run(&command, report, out, err)
+            })
+        }
         Command::Serve(command) => serve::run(&command, out, err),
-        Command::Restore(command) => recovery::restore(&command, out, err),
-        Command::Repair(command) => recovery::repair(&command, out, err),
+        Command::Restore(WithJson { command, json }) => {
+            json_report::run(json, out, |out, _| recovery::restore(&command, out, err))
+        }
+        Command::Repair(WithJson { command, json }) => {
+            json_report::run(json, out, |out, report| {
+                recovery::repair(&command, report, out, err)
+            })
+        }
         Command::Stores(command) => stores::run(&command, out, err),
         Command::Parked(command) => worker::parked(&command, out, err),
         Command::Destinations(command) => worker::destinations(&command, out, err),
@@ -202,10 +213,12 @@ pub fn run(command: Command, out: &mut dyn Write, err: &mut dyn Write) -> u8 {
         Command::Sources(command) => command.run(out, err),
         Command::Routes(command) => routes::run(&command, out, err),
         Command::Tokens(command) => command.run(out, err),
-        Command::Migrate(command) => worker::migrate(&command, out, err),
+        Command::Migrate(WithJson { command, json }) => {
+            json_report::run(json, out, |out, _| worker::migrate(&command, out, err))
+        }
         Command::Check(check) => check::run(&check, out),
         Command::Claims(command) => claims::run(&command, out, err),
-        Command::Dev(command) => exit_code(dev::run(&command, out, err), err),
+        Command::Dev(command) => dev::run(&command, out, err),
         Command::Events(command) => events::run(&command, out, err),
         Command::Health(command) => health::run(&command, out, err),
         Command::History(command) => history::run(&command, out, err),
@@ -214,17 +227,14 @@ pub fn run(command: Command, out: &mut dyn Write, err: &mut dyn Write) -> u8 {
         Command::Rejects(command) => rejects::run(&command, out, err),
         Command::Send(command) => send::run(&command, out, err),
         Command::Listen(command) => listen::run(&command, out, err),
-        Command::Record(command) => exit_code(record::run(&command, out, err), err).max(FAILED),
-        Command::Replay(command) => replay::run(&command, out, err),
+        Command::Record(command) => record::run(&command, out, err),
+        Command::Replay(command) => record::send::run(&command, out, err),
         Command::Providers(command) => exit_code(providers::run(&command, out), err),
         Command::Completions(command) => {
             report_result(command.run(Cli::command(), out).map(|()| OK), err)
         }
         Command::Man(command) => report_result(command.run(Cli::command(), out).map(|()| OK), err),
-        Command::Plugin(command) => report_result(
-            plugin::run(command, out, err).map(plugin::CommandOutcome::exit_code),
-            err,
-        ),
+        Command::Plugin(command) => command.run(out, err),
     }
 }
 

@@ -19,6 +19,7 @@ use hookgate_recovery::restore::counted;
 use hookgate_recovery::store::LocalStore;
 use hookgate_recovery::{damage, manifest};
 use hookgate_settings::Settings;
+use serde_json::{Value, json};
 
 use super::admin_client::{AdminAddress, AdminClientError, exit_code};
 use sources::BackupSource;
@@ -48,13 +49,20 @@ pub struct BackupCommand {
 /// The stores that have been copied, each with a description of its contents.
 type CopiedStores = Vec<(&'static str, String)>;
 
-pub(super) fn run(command: &BackupCommand, out: &mut dyn Write, err: &mut dyn Write) -> u8 {
-    let result = back_up(command, out, err);
+/// Runs the command, and adds the copied stores to `report`.
+pub(super) fn run(
+    command: &BackupCommand,
+    report: &mut Value,
+    out: &mut dyn Write,
+    err: &mut dyn Write,
+) -> u8 {
+    let result = back_up(command, report, out, err);
     exit_code(result, err)
 }
 
 fn back_up(
     command: &BackupCommand,
+    report: &mut Value,
     out: &mut dyn Write,
     err: &mut dyn Write,
 ) -> Result<(), AdminClientError> {
@@ -108,6 +116,7 @@ fn back_up(
         || manifest::write(root).and_then(|()| damage::damaged_objects(&root.join(PAYLOADS)));
     let damaged = with_progress([verify], root, err)?.concat();
     target.publish()?;
+    report["stores"] = describe_stores(&copied, directory);
     print_stores(
         &copied,
         history_error.is_some(),
@@ -128,6 +137,14 @@ fn back_up(
         "The backup in {} is complete ({total}).",
         directory.display()
     )?)
+}
+
+fn describe_stores(copied: &CopiedStores, directory: &Path) -> Value {
+    let describe = |(name, contents): &(&str, String)| {
+        let bytes = disk_usage(&directory.join(name));
+        json!({ "name": name, "contents": contents, "bytes": bytes })
+    };
+    copied.iter().map(describe).collect()
 }
 
 fn print_stores(

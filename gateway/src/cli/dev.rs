@@ -1,7 +1,7 @@
 //! `hookgate dev`: creates the resources of a local fleet. In production, Terraform creates them.
 
 use std::io::Write;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::Subcommand;
@@ -15,8 +15,8 @@ use hookgate_settings::Settings;
 use hookgate_settings::aws_environment::AwsEnvironment;
 use hookgate_worker::hosted::commands::MigrateOptions;
 
-use super::admin_client::{AdminClientError, runtime};
-use super::{ConfigFile, help};
+use super::admin_client::{AdminClientError, exit_code, runtime};
+use super::{ConfigFile, help, json_report};
 
 const TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -29,16 +29,26 @@ pub enum DevCommand {
         /// The configuration, which must set `aws.endpoint`
         #[arg(long, value_name = "FILE", default_value = "hookgate.toml")]
         config: PathBuf,
+        /// Print the result as one JSON object
+        #[arg(long)]
+        json: bool,
     },
 }
 
-/// Runs a `dev` subcommand.
-pub(super) fn run(
-    command: &DevCommand,
+/// Runs a `dev` subcommand and returns its exit code.
+pub(super) fn run(command: &DevCommand, out: &mut dyn Write, err: &mut dyn Write) -> u8 {
+    let DevCommand::CreateTables { config, json } = command;
+    json_report::run(*json, out, |out, _| {
+        let result = create_tables(config, out, err);
+        exit_code(result, err)
+    })
+}
+
+fn create_tables(
+    config: &Path,
     out: &mut dyn Write,
     err: &mut dyn Write,
 ) -> Result<(), AdminClientError> {
-    let DevCommand::CreateTables { config } = command;
     let settings = &hookgate_settings::open(config)?.settings;
     if settings.aws_endpoint.is_none() {
         return Err(AdminClientError::other(
@@ -50,7 +60,7 @@ pub(super) fn run(
     block_on(create_backends(settings, &secrets, out)).map_err(AdminClientError::other)?;
     // These may be on other servers, which a script can start or prepare after this command.
     let file = ConfigFile {
-        config: config.clone(),
+        config: config.to_owned(),
     };
     for (name, result) in [
         ("bucket", block_on(create_bucket(settings, out))),

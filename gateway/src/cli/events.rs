@@ -25,7 +25,7 @@ const POLL: Duration = Duration::from_millis(500);
 /// The subcommands of `events`.
 #[derive(Debug, Subcommand)]
 pub enum EventsCommand {
-    /// List the events in the queue, in order
+    /// List the events that are in the queue now, in order; `history search` lists past events
     #[command(after_help = help::EVENTS_LIST)]
     List {
         /// The location of the admin listener
@@ -68,6 +68,9 @@ pub enum EventsCommand {
         /// The location of the admin listener
         #[command(flatten)]
         admin: AdminAddress,
+        /// Print JSON, which is also the default
+        #[arg(long)]
+        json: bool,
     },
 }
 
@@ -127,14 +130,16 @@ pub(super) fn run(command: &EventsCommand, out: &mut dyn Write, err: &mut dyn Wr
             limit,
             filter,
             json,
-        } => list(admin, *after, *limit, filter, *json, out),
+        } => list(admin, *after, *limit, filter, *json, out, err),
         EventsCommand::Tail {
             admin,
             after,
             filter,
             json,
         } => tail(admin, *after, filter, *json, out),
-        EventsCommand::Show { sequence, admin } => show(admin, *sequence, out),
+        EventsCommand::Show {
+            sequence, admin, ..
+        } => show(admin, *sequence, out),
     };
     exit_code(result, err)
 }
@@ -193,6 +198,7 @@ fn list(
     filter: &EventFilter,
     json: bool,
     out: &mut dyn Write,
+    err: &mut dyn Write,
 ) -> Result<(), AdminClientError> {
     let from = admin.resolve()?;
     let found = events(&from, after, limit, filter);
@@ -231,6 +237,12 @@ fn list(
     // The limits are off when there is no listener for consumers. The summary would then add nothing.
     if let Some(queue) = queue.filter(|queue| queue.limits != LimitsStatus::Off) {
         writeln!(out, "{}", summary(&queue))?;
+    }
+    if rows.is_empty() {
+        writeln!(
+            err,
+            "hint: an event leaves the queue when it is processed; `hookgate history search` lists past events"
+        )?;
     }
     Ok(())
 }

@@ -22,7 +22,8 @@ Examples:
 
 Exit codes:
   0  the files were written (existing secrets are kept)
-  1  an argument is invalid, the configuration file already exists, or its directory is not writable";
+  1  the provider or a setting is invalid, the configuration file exists, or its directory is not writable
+  2  usage error, such as a malformed --tenant or --option";
 
 pub(super) const SERVE: &str = "\
 Examples:
@@ -83,18 +84,19 @@ pub(super) const PARKED: &str = "\
 Examples:
   hookgate parked list
   hookgate parked show --key acme.orders.ann
-  hookgate parked replay --source acme/orders --since 7d --rate 50
+  hookgate parked retry --source acme/orders --since 7d
   hookgate parked retry --all
   hookgate parked stop --all
   hookgate parked skip --key acme.orders.ann --reason 'test order'
   hookgate parked drop --key acme.orders.ann --dry-run
   hookgate parked audit
 
-A replay covers all events of a selected key, and continues if the command is interrupted.
+A retry covers all events of a selected key, and continues if the command is interrupted.
+To send past events again, use `hookgate history replay`.
 
 Exit codes:
   0   success
-  1   failure, or events are still parked after a replay
+  1   failure, or events are still parked after waiting for a retry
   78  configuration error";
 
 pub(super) const TENANTS: &str = "\
@@ -109,11 +111,38 @@ Examples:
   hookgate tenants disable shop
   hookgate tenants resume shop
   hookgate tenants delete shop --yes
+  hookgate tenants export > tenants.toml
+  hookgate tenants apply tenants.toml --dry-run
 
 Exit codes:
   0   success
   1   the API cannot be reached, or it rejected the request
+  2   usage error, such as a name with a dot or a space
   78  configuration error";
+
+const TENANTS_FILE: &str = "\
+In the file, a secret is \"stored\", \"env:NAME\" or \"file:PATH\". `apply` keeps stored secrets, and
+reads a reference only for a new secret or a new address. It never deletes a tenant.
+
+Examples:
+  hookgate tenants export > tenants.toml
+  hookgate tenants export shop --json
+  hookgate tenants apply tenants.toml --dry-run
+  hookgate tenants apply tenants.toml --prune
+
+Exit codes:
+  0   success, with or without changes
+  1   the file is invalid, or a request failed (`apply` lists the changes that it has made)
+  78  configuration error";
+
+/// Adds the help of a subcommand of `tenants`.
+pub(super) fn for_tenants(command: clap::Command) -> clap::Command {
+    let help = match command.get_name() {
+        "export" | "apply" => TENANTS_FILE,
+        _ => TENANTS,
+    };
+    command.after_help(help)
+}
 
 pub(super) const SOURCES: &str = "\
 Examples:
@@ -127,6 +156,7 @@ Examples:
 Exit codes:
   0   success
   1   the API cannot be reached, or it rejected the request
+  2   usage error, such as a name with a dot or a space
   78  configuration error";
 
 pub(super) const ROUTES: &str = "\
@@ -142,6 +172,7 @@ Examples:
 Exit codes:
   0   success
   1   the API cannot be reached, or it rejected the request
+  2   usage error, such as a name with a dot or a space
   78  configuration error";
 
 pub(super) const ROUTES_TEST: &str = "\
@@ -167,6 +198,7 @@ Examples:
 Exit codes:
   0   success
   1   the API cannot be reached, or it rejected the request
+  2   usage error, such as a name with a dot or a space
   78  configuration error";
 
 pub(super) const DESTINATIONS: &str = "\
@@ -184,6 +216,7 @@ Examples:
 Exit codes:
   0   success
   1   the worker or the API cannot be reached, the destination does not exist, or its test failed
+  2   usage error, such as a name with a dot or a space
   78  configuration error";
 
 pub(super) const MIGRATE: &str = "\
@@ -435,16 +468,17 @@ pub(super) const RECORD: &str = "\
 Examples:
   hookgate record
   hookgate record acme/github --out tests/github --listen 127.0.0.1:9000
+  hookgate record send deliveries
 
 Exit codes:
   0   never returned, because the command runs until it is interrupted
   1   the command cannot listen on the address, or the directory is not writable
   78  configuration error";
 
-pub(super) const REPLAY: &str = "\
+pub(super) const RECORD_SEND: &str = "\
 Examples:
-  hookgate replay deliveries
-  hookgate replay deliveries/000007-acme.stripe.json --sign
+  hookgate record send deliveries
+  hookgate record send deliveries/000007-acme.stripe.json --sign
 
 Exit codes:
   0   every response was as its file expects: 2xx if valid, 4xx if invalid
@@ -466,6 +500,7 @@ Examples:
   hookgate plugin new acme
   hookgate plugin build acme --out plugins
   hookgate plugin test plugins/acme.wasm --vectors acme/vectors.json
+  hookgate plugin upload plugins/acme.wasm
 
 Exit codes:
   0  success
@@ -533,6 +568,20 @@ Exit codes:
   0  the files were written or already existed
   1  a name is unknown, a different file already exists, or a file could not be written";
 
+pub(super) const PLUGIN_UPLOADS: &str = "\
+Examples:
+  hookgate plugin upload plugins/acme.wasm --dry-run
+  hookgate plugin upload acme.json --api https://hookgate.internal --token file:admin.key
+  hookgate plugin list
+  hookgate plugin list acme --json
+  hookgate plugin rollback acme
+  hookgate plugin delete acme
+
+Exit codes:
+  0   success
+  1   the file is unusable, the API cannot be reached, or the change would break a source
+  78  configuration error";
+
 pub(super) const COMPLETIONS: &str = "\
 Examples:
   hookgate completions bash > /etc/bash_completion.d/hookgate
@@ -559,7 +608,10 @@ mod tests {
 
     fn visit_commands(command: &Command, path: &str, each: &mut dyn FnMut(&str, &Command)) {
         each(path, command);
-        for below in command.get_subcommands() {
+        for below in command
+            .get_subcommands()
+            .filter(|below| !below.is_hide_set())
+        {
             visit_commands(below, &format!("{path} {}", below.get_name()), each);
         }
     }

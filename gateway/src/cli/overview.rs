@@ -24,7 +24,7 @@ Repair deliveries:
   claims        Show an event's deduplication record, or allow it to be queued again
 
 Manage tenants:
-  tenants       List, create, pause or delete tenants, or set their limits and queues
+  tenants       List, create, pause, delete, export or apply tenants, or set their limits
   sources       List, create, change or delete a tenant's sources
   destinations  List, create, test, pause or resume destinations
   routes        List, create, change or test routes
@@ -33,9 +33,8 @@ Manage tenants:
 Develop:
   send          Send a signed sample event to a gateway
   listen        Forward copies of a gateway's events to your application
-  record        Save raw deliveries as files
-  replay        Send recorded files to a gateway again
-  plugin        Build, inspect and test plugins
+  record        Save raw deliveries as files, or send those files to a gateway
+  plugin        Build, inspect, test and upload plugins
   dev           Create resources in an AWS emulator
 
 Maintain the stores:
@@ -67,6 +66,7 @@ mod tests {
         program.build();
         let mut commands: Vec<_> = program
             .get_subcommands()
+            .filter(|command| !command.is_hide_set())
             .map(clap::Command::get_name)
             .collect();
         let lines = TEMPLATE.lines().filter_map(|line| line.strip_prefix("  "));

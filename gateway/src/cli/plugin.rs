@@ -1,4 +1,5 @@
-//! `hookgate plugin new | build | inspect | test | bench | export`: tools for plugin authors.
+//! `hookgate plugin new | build | inspect | test | bench | export`: tools for plugin authors. `api::plugins` has the
+//! subcommands for uploads.
 //!
 //! The commands print to the writers that they are given and never exit the process. The caller converts the result to
 //! an exit code. Only testing with recorded deliveries requires a gateway configuration.
@@ -20,8 +21,11 @@ use data_encoding::HEXLOWER;
 use hookgate_plugin_host::{Plugin, crypto};
 use hookgate_plugin_tools::scaffold;
 use hookgate_plugin_tools::vectors;
+use serde_json::{Value, json};
 
-use super::{ConfigFile, help};
+use super::api::ApiCommand as _;
+use super::api::plugins::UploadsCommand;
+use super::{ConfigFile, help, json_report, report_result};
 use inspect::inspect;
 use load::{PluginFile, read};
 use verify::VectorTest;
@@ -29,6 +33,30 @@ use verify::VectorTest;
 pub use error::PluginCommandError;
 
 /// The subcommands of `plugin`.
+#[derive(Debug, clap::Subcommand)]
+pub enum AnyPluginCommand {
+    /// The subcommands that need no gateway
+    #[command(flatten)]
+    Local(PluginCommand),
+    /// The subcommands that call the management API
+    #[command(flatten)]
+    Uploads(UploadsCommand),
+}
+
+impl AnyPluginCommand {
+    /// Runs the command and returns its exit code.
+    pub(super) fn run(self, out: &mut dyn Write, err: &mut dyn Write) -> u8 {
+        match self {
+            Self::Local(command) => json_report::run(command.is_json(), out, |out, report| {
+                let result = run(command, report, out, err);
+                report_result(result.map(CommandOutcome::exit_code), err)
+            }),
+            Self::Uploads(command) => command.run(out, err),
+        }
+    }
+}
+
+/// The subcommands of `plugin` that need no gateway.
 #[derive(Debug, clap::Subcommand)]
 pub enum PluginCommand {
     /// Create a plugin crate (a plain HMAC of the body, or a copy of a built-in plugin), or derive a preset from a
@@ -68,6 +96,9 @@ pub enum PluginCommand {
         /// Where to write the components [default: target/plugins in the workspace that contains the current directory]
         #[arg(long, value_name = "DIR")]
         out: Option<PathBuf>,
+        /// Print the result as one JSON object
+        #[arg(long)]
+        json: bool,
     },
     /// Show a plugin's manifest, including its signature schemes, secrets and options
     #[command(after_help = help::PLUGIN_INSPECT)]
@@ -80,6 +111,9 @@ pub enum PluginCommand {
         /// The sandbox limits
         #[command(flatten)]
         limits: RuntimeLimits,
+        /// Print the result as one JSON object
+        #[arg(long)]
+        json: bool,
     },
     /// Run test vectors or recorded deliveries through a plugin, or examples through a transform
     #[command(after_help = help::PLUGIN_TEST)]
@@ -111,6 +145,9 @@ pub enum PluginCommand {
         /// The sandbox limits
         #[command(flatten)]
         limits: RuntimeLimits,
+        /// Print the result as one JSON object
+        #[arg(long)]
+        json: bool,
     },
     /// Measure the time to verify a delivery in the sandbox, compared with native hashing of the same body
     #[command(after_help = help::PLUGIN_BENCH)]
@@ -130,10 +167,25 @@ pub enum PluginCommand {
         /// The sandbox limits
         #[command(flatten)]
         limits: RuntimeLimits,
+        /// Print the result as one JSON object
+        #[arg(long)]
+        json: bool,
     },
     /// Write built-in providers to files, to customize a preset or to keep a provider unchanged across an upgrade
     #[command(after_help = help::PLUGIN_EXPORT)]
     Export(export::ExportCommand),
+}
+
+impl PluginCommand {
+    fn is_json(&self) -> bool {
+        match self {
+            Self::Build { json, .. }
+            | Self::Inspect { json, .. }
+            | Self::Test { json, .. }
+            | Self::Bench { json, .. } => *json,
+            Self::New { .. } | Self::Export(_) => false,
+        }
+    }
 }
 
 /// Arguments that locate the plugin on which a preset is based.
@@ -172,9 +224,10 @@ impl CommandOutcome {
     }
 }
 
-/// Runs a `plugin` subcommand. Results are written to `out`, and progress and warnings to `err`.
+/// Runs a `plugin` subcommand. Results are written to `out` and added to `report`. Progress and warnings go to `err`.
 pub fn run(
     command: PluginCommand,
+    report: &mut Value,
     out: &mut dyn Write,
     err: &mut dyn Write,
 ) -> Result<CommandOutcome, PluginCommandError> {
@@ -204,30 +257,28 @@ pub fn run(
             &preset::PresetRequest::new(name, request, secret, to, base),
             out,
         ),
-        PluginCommand::Build { directory, out: to } => {
-            let to = to.unwrap_or_else(|| hookgate_plugin_build::default_output(Path::new(".")));
-            build_plugins(&directory, &to, out, err)
-        }
+        PluginCommand::Build {
+            directory, out: to, ..
+        } => build_plugins(&directory, to, report, out, err),
         PluginCommand::Export(command) => command.run(out),
         PluginCommand::Inspect {
             file,
             upon: base,
             limits,
-        } => inspect_file(&file, &base, limits, out, err),
+            ..
+        } => inspect_file(&file, &base, limits, report, out, err),
         PluginCommand::Bench {
             file,
             upon: base,
             vectors,
             options,
             limits,
+            ..
         } => {
-            let presets = options.as_deref().map(vectors::read_options).transpose()?;
+            let presets = read_options(options.as_deref())?;
             let vectors = vectors.as_deref().map(vectors::read).transpose()?;
-            let plugin_file = PluginFile::read(&file)?;
-            let vectors = vectors.unwrap_or_default();
-            let presets = presets.unwrap_or_default();
-            let loaded = bench::LoadedPlugin::new(&plugin_file, &base, limits)?;
-            bench::run(&loaded, &vectors, &presets, out)
+            let loaded = bench::LoadedPlugin::new(&PluginFile::read(&file)?, &base, limits)?;
+            bench::run(&loaded, &vectors.unwrap_or_default(), &presets, report, out)
         }
         PluginCommand::Test {
             file,
@@ -238,12 +289,12 @@ pub fn run(
             explain,
             limits,
             examples,
+            ..
         } => {
             if let Some(examples) = examples {
-                return transform::test(&file, &examples, limits.runtimes, out);
+                return transform::test(&file, &examples, limits.runtimes, report, out);
             }
-            let presets = options.as_deref().map(vectors::read_options);
-            let presets = presets.transpose()?.unwrap_or_default();
+            let presets = read_options(options.as_deref())?;
             let mut vectors = vectors::read(&vectors.unwrap_or_default())?;
             let plugin_file = PluginFile::read(&file)?;
             let plugin = plugin_file.load_any(&base, limits)?;
@@ -253,22 +304,29 @@ pub fn run(
                 vectors: &vectors,
                 presets: &presets,
             };
-            test.print_report(&test.run(plugin_file.is_preset())?, explain, out)
+            test.print_report(&test.run(plugin_file.is_preset())?, explain, report, out)
         }
     }
+}
+
+fn read_options(file: Option<&Path>) -> Result<vectors::OptionsFile, PluginCommandError> {
+    let options = file.map(vectors::read_options).transpose()?;
+    Ok(options.unwrap_or_default())
 }
 
 fn inspect_file(
     file: &Path,
     base: &BasePluginArgs,
     limits: RuntimeLimits,
+    report: &mut Value,
     out: &mut dyn Write,
     err: &mut dyn Write,
 ) -> Result<CommandOutcome, PluginCommandError> {
     let plugin_file = PluginFile::read(file)?;
-    let digest = crypto::sha256(&plugin_file.bytes);
-    let finding = inspect(&plugin_file.load_any(base, limits)?, out, err)?;
-    writeln!(out, "{:18}{}", "SHA-256", HEXLOWER.encode(&digest))?;
+    let digest = HEXLOWER.encode(&crypto::sha256(&plugin_file.bytes));
+    let finding = inspect(&plugin_file.load_any(base, limits)?, report, out, err)?;
+    writeln!(out, "{:18}{digest}", "SHA-256")?;
+    report["digest"] = digest.into();
     Ok(finding)
 }
 
@@ -313,14 +371,21 @@ fn print_next_steps(at: &Path, name: &str, out: &mut dyn Write) -> io::Result<()
 
 fn build_plugins(
     directory: &Path,
-    to: &Path,
+    to: Option<PathBuf>,
+    report: &mut Value,
     out: &mut dyn Write,
     err: &mut dyn Write,
 ) -> Result<CommandOutcome, PluginCommandError> {
+    let to = to.unwrap_or_else(|| hookgate_plugin_build::default_output(Path::new(".")));
     // A failure to print progress must not stop the build.
-    let built = hookgate_plugin_build::build(directory, to, None, |line| {
+    let built = hookgate_plugin_build::build(directory, &to, None, |line| {
         let _ = writeln!(err, "{line}").and_then(|()| err.flush());
     })?;
+    let described = built.iter().map(|plugin| {
+        let path = plugin.path.to_string_lossy();
+        json!({ "name": plugin.name, "path": path, "bytes": plugin.bytes })
+    });
+    report["plugins"] = described.collect();
     for plugin in built {
         let path = plugin.path.display();
         let bytes = plugin.bytes;

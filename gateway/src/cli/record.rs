@@ -1,5 +1,7 @@
 //! `hookgate record`: runs a proxy in front of a gateway and saves each delivery as a file.
 
+pub(super) mod send;
+
 use std::collections::BTreeMap;
 use std::io::{self, Write};
 use std::net::SocketAddr;
@@ -14,16 +16,20 @@ use hookgate_net::address::connectable;
 use hookgate_plugin_tools::recordings::Recordings;
 use hookgate_settings::{LoadedConfig, Settings};
 
-use super::admin_client::{AdminClientError, runtime};
+use super::admin_client::{AdminClientError, exit_code, runtime};
+use super::json_report::WithJson;
 use super::source::{self, SourceError};
-use super::{ConfigFile, stored_tenants};
+use super::{ConfigFile, FAILED, help, stored_tenants};
 
 /// The default port, which is also that of the management API.
 const PORT: u16 = 8082;
 
 /// The arguments of `record`.
 #[derive(Debug, clap::Args)]
+#[command(args_conflicts_with_subcommands = true, disable_help_subcommand = true)]
 pub struct RecordCommand {
+    #[command(subcommand)]
+    action: Option<RecordAction>,
     /// The source to record; deliveries to other sources are only forwarded [default: all]
     #[arg(value_name = "TENANT/SOURCE")]
     source: Option<String>,
@@ -46,6 +52,13 @@ pub struct RecordCommand {
     to: Option<String>,
 }
 
+#[derive(Debug, clap::Subcommand)]
+enum RecordAction {
+    /// Send recorded deliveries to a running gateway
+    #[command(after_help = help::RECORD_SEND)]
+    Send(WithJson<send::SendRecordedCommand>),
+}
+
 #[derive(Debug, thiserror::Error)]
 enum RecordError {
     #[error(transparent)]
@@ -63,8 +76,16 @@ enum RecordError {
     Output(#[from] io::Error),
 }
 
+/// Runs the command and returns its exit code.
+pub(super) fn run(command: &RecordCommand, out: &mut dyn Write, err: &mut dyn Write) -> u8 {
+    match &command.action {
+        Some(RecordAction::Send(arguments)) => send::run(arguments, out, err),
+        None => exit_code(run_proxy(command, out, err), err).max(FAILED),
+    }
+}
+
 /// Records until the process is terminated. Returns only on failure.
-pub(super) fn run(
+fn run_proxy(
     record: &RecordCommand,
     out: &mut dyn Write,
     err: &mut dyn Write,

@@ -10,6 +10,7 @@ use hookgate_recovery::restore::RestoreRequest;
 use hookgate_recovery::store::LocalStore;
 use hookgate_recovery::{RecoveryError, RecoveryOutput};
 use hookgate_settings::Settings;
+use serde_json::Value;
 
 use super::ConfigFile;
 use super::admin_client::{exit_code, running_config};
@@ -27,7 +28,7 @@ Exit codes:
 
 pub(super) const REPAIR_HELP: &str = "\
 Examples:
-  hookgate repair --dry-run
+  hookgate repair --dry-run --json | jq .damaged
   hookgate repair
 
 Exit codes:
@@ -74,17 +75,24 @@ pub(super) fn restore(command: &RestoreCommand, out: &mut dyn Write, err: &mut d
     })
 }
 
-pub(super) fn repair(command: &RepairCommand, out: &mut dyn Write, err: &mut dyn Write) -> u8 {
+/// Runs the command, and records in `report` whether it has found damage.
+pub(super) fn repair(
+    command: &RepairCommand,
+    report: &mut Value,
+    out: &mut dyn Write,
+    err: &mut dyn Write,
+) -> u8 {
+    report["dry_run"] = command.dry_run.into();
     run(&command.file, out, err, |settings, output| {
-        Ok(
-            match hookgate_recovery::repair::repair(settings, command.dry_run, output)? {
-                false => "No damage was found.",
-                true if command.dry_run => "This was a dry run, and nothing was changed.",
-                true => {
-                    "The repair is complete. If events were lost, see docs/operations/one-machine.md#repair."
-                }
-            },
-        )
+        let is_damaged = hookgate_recovery::repair::repair(settings, command.dry_run, output)?;
+        report["damaged"] = is_damaged.into();
+        Ok(match (is_damaged, command.dry_run) {
+            (false, _) => "No damage was found.",
+            (true, true) => "This was a dry run, and nothing was changed.",
+            (true, false) => {
+                "The repair is complete. If events were lost, see docs/operations/one-machine.md#repair."
+            }
+        })
     })
 }
 

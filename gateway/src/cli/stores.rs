@@ -5,8 +5,8 @@ use std::path::Path;
 
 use hookgate_service::stores::{self, StorePair};
 
-use super::ConfigFile;
 use super::admin_client::{self, AdminClientError, running_config};
+use super::{ConfigFile, json_report};
 
 pub(super) const HELP: &str = "\
 If you have a backup, use `hookgate restore` instead. This command deletes no events.
@@ -30,6 +30,9 @@ pub enum StoresCommand {
         store: LostStore,
         #[command(flatten)]
         file: ConfigFile,
+        /// Print the result as one JSON object
+        #[arg(long)]
+        json: bool,
     },
 }
 
@@ -45,8 +48,10 @@ pub enum LostStore {
 }
 
 pub(super) fn run(command: &StoresCommand, out: &mut dyn Write, err: &mut dyn Write) -> u8 {
-    let StoresCommand::AcceptLoss { store, file } = command;
-    admin_client::exit_code(accept_loss(*store, &file.config, out), err)
+    let StoresCommand::AcceptLoss { store, file, json } = command;
+    json_report::run(*json, out, |out, _| {
+        admin_client::exit_code(accept_loss(*store, &file.config, out), err)
+    })
 }
 
 fn accept_loss(

@@ -1,4 +1,4 @@
-//! Tests the developer commands against a running gateway: `listen`, `record`, `replay`, and `plugin test` on recorded
+//! Tests the developer commands against a running gateway: `listen`, `record`, `record send`, and `plugin test` on recorded
 //! requests.
 
 use std::fs;
@@ -415,7 +415,7 @@ async fn an_old_recording_is_signed_again_and_a_forged_one_is_not() {
         (1, 2),
         "{text}"
     );
-    let (code, text) = run_cli(work_dir, "replay deliveries --sign").await;
+    let (code, text) = run_cli(work_dir, "record send deliveries --sign").await;
     assert_eq!(
         (code, text.matches("401 Unauthorized").count()),
         (0, 1),

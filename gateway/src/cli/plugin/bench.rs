@@ -11,6 +11,7 @@ use hookgate_plugin_host::manifest::SecretKind;
 use hookgate_plugin_host::sample::{self, SampleValues};
 use hookgate_plugin_host::{Manifest, Plugin, SourceSetup, WasmPlugin};
 use hookgate_plugin_tools::vectors::{self, Expectation, OptionsFile, Vector};
+use serde_json::{Value, json};
 
 use super::load::PluginFile;
 use super::{BasePluginArgs, CommandOutcome, PluginCommandError, RuntimeLimits};
@@ -54,6 +55,7 @@ pub(super) fn run(
     loaded: &LoadedPlugin,
     vectors: &[Vector],
     presets: &OptionsFile,
+    summary: &mut Value,
     out: &mut dyn Write,
 ) -> Result<CommandOutcome, PluginCommandError> {
     let plugin = &loaded.plugin;
@@ -108,6 +110,9 @@ pub(super) fn run(
         handled.fuel
     )?;
     report.write(out)?;
+    summary["fuel"] = handled.fuel.into();
+    summary["sandbox"] = report.in_sandbox.to_json();
+    summary["native"] = report.alone.to_json();
     Ok(CommandOutcome::Good)
 }
 
@@ -191,6 +196,11 @@ impl Timings {
             median: all[all.len() / 2],
             p99: all[all.len() * 99 / 100],
         }
+    }
+
+    fn to_json(&self) -> Value {
+        let [median, p99] = [self.median, self.p99].map(|time| time.as_secs_f64() * 1e6);
+        json!({ "median_us": median, "p99_us": p99 })
     }
 }
 

@@ -6,17 +6,20 @@ use std::io::{self, Write};
 use hookgate_message::escape;
 use hookgate_plugin_host::manifest::{Evidence, OptionSpec, SecretKind, SecretSpec, SignedTime};
 use hookgate_plugin_host::{Manifest, Plugin, WasmPlugin};
+use serde_json::{Value, json};
 
 use super::CommandOutcome;
 use super::error::PluginCommandError;
 
 pub(super) fn inspect(
     plugin: &WasmPlugin,
+    report: &mut Value,
     out: &mut dyn Write,
     err: &mut dyn Write,
 ) -> Result<CommandOutcome, PluginCommandError> {
     let manifest = plugin.manifest();
     show(manifest, out)?;
+    report["plugin"] = summary(manifest);
     let unknown: Vec<_> = manifest.unknown.keys().map(String::as_str).collect();
     if !unknown.is_empty() {
         let keys = unknown.join(", ");
@@ -26,6 +29,26 @@ pub(super) fn inspect(
         )?;
     }
     Ok(CommandOutcome::Good)
+}
+
+/// Returns the parts of the manifest that are needed to configure a source.
+fn summary(manifest: &Manifest) -> Value {
+    let secrets = manifest.secrets.iter().map(|spec| {
+        json!({
+            "name": spec.name, "required": spec.required, "description": spec.description,
+        })
+    });
+    let options = manifest.options.iter().map(|spec| {
+        json!({
+            "name": spec.name, "required": spec.required, "default": spec.default, "description": spec.description,
+        })
+    });
+    let (secrets, options): (Value, Value) = (secrets.collect(), options.collect());
+    json!({
+        "name": manifest.name, "version": manifest.version, "documentation": manifest.documentation,
+        "schemes": manifest.schemes, "ordering_key": manifest.default_key(),
+        "needs_public_url": manifest.needs_public_url, "secrets": secrets, "options": options,
+    })
 }
 
 /// Prints one line for each field that the manifest sets.

@@ -21,7 +21,8 @@ const MANIFEST: &str = r#"{"v":1,"name":"acme","version":"1.2.0","documentation"
 fn run_command(command: PluginCommand) -> (Result<CommandOutcome, String>, String, String) {
     let mut out = Vec::new();
     let mut err = Vec::new();
-    let finding = run(command, &mut out, &mut err).map_err(|error| error.to_string());
+    let finding =
+        run(command, &mut json!({}), &mut out, &mut err).map_err(|error| error.to_string());
     let text = |bytes| String::from_utf8(bytes).unwrap();
     (finding, text(out), text(err))
 }
@@ -38,6 +39,7 @@ fn directory(vectors: &str) -> tempfile::TempDir {
 fn test_with(vectors: &str) -> (Result<CommandOutcome, String>, String) {
     let directory = directory(vectors);
     let (finding, out, _) = run_command(PluginCommand::Test {
+        json: false,
         config: ConfigFile {
             config: "hookgate.toml".into(),
         },
@@ -63,6 +65,7 @@ fn inspect_shows_the_manifest_and_warns_of_keys_that_are_not_known() {
     let directory = directory("[]");
     let file = directory.path().join("acme.wasm");
     let (finding, out, err) = run_command(PluginCommand::Inspect {
+        json: false,
         file,
         upon: BasePluginArgs::default(),
         limits: RuntimeLimits::default(),
@@ -125,6 +128,7 @@ fn a_file_that_is_not_a_plugin_is_reported_with_the_reason() {
     let inspect = |name: &str| {
         let file = directory.path().join(name);
         let (finding, ..) = run_command(PluginCommand::Inspect {
+            json: false,
             file: file.clone(),
             upon: BasePluginArgs::default(),
             limits: RuntimeLimits::default(),
@@ -147,6 +151,7 @@ fn a_file_that_is_not_a_plugin_is_reported_with_the_reason() {
 fn a_file_that_is_not_there_is_reported_with_a_hint() {
     let file = "no-such.wasm".into();
     let (finding, ..) = run_command(PluginCommand::Inspect {
+        json: false,
         file,
         upon: BasePluginArgs::default(),
         limits: RuntimeLimits::default(),
@@ -160,6 +165,7 @@ fn a_file_that_is_not_there_is_reported_with_a_hint() {
 fn a_directory_without_a_crate_builds_nothing() {
     let directory = directory("[]");
     let (finding, out, _) = run_command(PluginCommand::Build {
+        json: false,
         directory: directory.path().into(),
         out: Some(directory.path().join("out")),
     });
@@ -184,6 +190,7 @@ fn a_preset_is_inspected_and_tested_like_a_plugin() {
     fs::write(&file, PRESET).unwrap();
     let limits = RuntimeLimits::default();
     let (finding, out, _) = run_command(PluginCommand::Inspect {
+        json: false,
         file: file.clone(),
         upon: BasePluginArgs::default(),
         limits,
@@ -193,6 +200,7 @@ fn a_preset_is_inspected_and_tested_like_a_plugin() {
     assert!(out.contains("header (default \"X-Light\")"), "{out}");
     let test = |file, plugins| {
         run_command(PluginCommand::Test {
+            json: false,
             config: ConfigFile {
                 config: "hookgate.toml".into(),
             },
@@ -270,6 +278,7 @@ fn an_invalid_secret_creates_no_preset_and_is_not_echoed() {
 fn bench_measures_presets_that_use_a_signature_or_a_token() {
     for name in ["calendly", "telegram"] {
         let (finding, out, _) = run_command(PluginCommand::Bench {
+            json: false,
             file: name.into(),
             upon: BasePluginArgs::default(),
             vectors: None,
@@ -280,4 +289,20 @@ fn bench_measures_presets_that_use_a_signature_or_a_token() {
         assert!(out.starts_with("preset     "), "{out}");
         assert!(out.contains("its sample, signed"), "{out}");
     }
+}
+
+#[test]
+fn inspect_prints_the_manifest_as_json() {
+    let directory = directory("[]");
+    let command = AnyPluginCommand::Local(PluginCommand::Inspect {
+        file: directory.path().join("acme.wasm"),
+        upon: BasePluginArgs::default(),
+        limits: RuntimeLimits::default(),
+        json: true,
+    });
+    let mut out = Vec::new();
+    assert_eq!(command.run(&mut out, &mut io::sink()), 0);
+    let report: Value = serde_json::from_slice(&out).unwrap();
+    assert_eq!(report["plugin"]["version"], "1.2.0");
+    assert_eq!(report["plugin"]["options"][1]["default"], "s");
 }

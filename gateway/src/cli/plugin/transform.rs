@@ -166,6 +166,7 @@ pub(super) fn test(
     transform: &Path,
     examples: &Path,
     runtimes: bool,
+    report: &mut Value,
     out: &mut dyn Write,
 ) -> Result<CommandOutcome, PluginCommandError> {
     let unreadable = |path: &Path, error: Box<dyn Error>| {
@@ -179,7 +180,7 @@ pub(super) fn test(
         None => TransformSource::File(transform),
     };
     let files = example_files(examples).map_err(|error| unreadable(examples, error))?;
-    let mut failed = 0;
+    let mut failed: usize = 0;
     for path in &files {
         let example = TransformExample::read(path).map_err(|error| unreadable(path, error))?;
         if let Some(reason) = example.failure(source, runtimes) {
@@ -192,6 +193,8 @@ pub(super) fn test(
             )?;
         }
     }
+    report["passed"] = (files.len() - failed).into();
+    report["failed"] = failed.into();
     writeln!(out, "{} passed, {failed} failed", files.len() - failed)?;
     Ok(if failed == 0 {
         CommandOutcome::Good
@@ -216,7 +219,9 @@ mod tests {
                 env!("CARGO_MANIFEST_DIR")
             );
             let mut out = Vec::new();
-            let outcome = test(name.as_ref(), path.as_ref(), false, &mut out).unwrap();
+            let mut report = Value::Null;
+            let outcome = test(name.as_ref(), path.as_ref(), false, &mut report, &mut out).unwrap();
+            assert_eq!(report["passed"], passed);
             let out = String::from_utf8(out).unwrap();
             assert!(out.contains(&format!("{passed} passed")), "{out}");
             assert_eq!(outcome == CommandOutcome::Good, name == examples);

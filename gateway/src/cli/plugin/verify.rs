@@ -4,6 +4,7 @@ use std::io::{self, Write};
 
 use hookgate_plugin_host::{Plugin, WasmPlugin};
 use hookgate_plugin_tools::vectors::{self, OptionsFile, VectorReport};
+use serde_json::{Value, json};
 
 use super::error::PluginCommandError;
 use super::{CommandOutcome, recorded};
@@ -40,9 +41,18 @@ impl VectorTest<'_> {
         &self,
         report: &VectorReport,
         explain: bool,
+        summary: &mut Value,
         out: &mut dyn Write,
     ) -> Result<CommandOutcome, PluginCommandError> {
         let name = &self.plugin.manifest().name;
+        let results = report.lines.iter().map(|line| {
+            json!({ "position": line.position, "passed": line.passed, "description": line.description })
+        });
+        summary["results"] = results.collect();
+        summary["passed"] = report.passed().into();
+        summary["failed"] = report.failed().into();
+        summary["skipped"] =
+            (report.skipped.values().sum::<usize>() + report.other_scheme_count).into();
         for line in &report.lines {
             writeln!(out, "{line}")?;
             for reason in explain.then(|| self.diagnose(line)).into_iter().flatten() {

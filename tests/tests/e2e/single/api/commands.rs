@@ -78,6 +78,149 @@ async fn commands_onboard_change_and_delete_a_tenant() {
         .await;
 }
 
+/// A tenant whose secret is in the environment.
+const TENANTS: &str = "
+    [tenants.acme.limits]
+    burst = 10
+    [tenants.acme.sources.orders]
+    plugin = 'hmac'
+    secrets.secret = ['env:SECRET']
+    options = { header = 'X-Orders-Signature', id = 'json:/id', ordering_key = 'json:/customer' }
+    [tenants.acme.destinations.app]
+    url = 'URL'
+    allow_private = true
+    [tenants.acme.routes.all]
+    to = ['app']
+";
+
+#[tokio::test]
+async fn a_file_creates_a_tenant_whose_export_changes_nothing_and_has_no_secret() {
+    let application = Application::start().await;
+    let (site, gateway) = start().await;
+    site.write("in.toml", TENANTS.replace("URL", &application.url));
+    for (command, expected) in [
+        ("apply in.toml --dry-run", "would have applied 5 changes"),
+        ("list", "0 tenants"),
+        ("apply in.toml", "+ secrets.secret = [\"(a new secret)\"]"),
+        ("apply in.toml --prune", "no changes"),
+    ] {
+        let printed = site.run(&format!("tenants {command}"), 0).await;
+        assert_contains(&printed, expected);
+        assert!(!printed.contains(SECRET), "{printed}");
+    }
+    let export = async || {
+        cli::expect(&mut site.command("tenants export"), 0)
+            .await
+            .stdout
+    };
+    let exported = export().await;
+    assert_contains(&exported, "secrets.secret = [\"stored\"]");
+    site.write("next.key", "the next secret of the provider");
+    site.run("sources rotate acme/orders file:next.key", 0)
+        .await;
+    assert_eq!(export().await, exported);
+    site.write("out.toml", &exported);
+    site.expect("tenants apply out.toml --prune", 0, "no changes")
+        .await;
+
+    site.write(
+        "out.toml",
+        exported.replace("plugin =", "keep_signature = true\nplugin ="),
+    );
+    let report = site.json("tenants apply out.toml").await;
+    assert_eq!(
+        report["changes"][0]["fields"],
+        json!([{ "key": "keep_signature", "to": true }])
+    );
+    send(&gateway, "acme", "a1").await;
+    application.receives(&["acme a1"]).await;
+}
+
+#[tokio::test]
+async fn applying_a_file_reports_a_failure_and_deletes_only_with_prune() {
+    let (site, _gateway) = start().await;
+    let routes = "[tenants.a.routes.b]\nto = []\n[tenants.a.routes.c]\nto = ['missing']\n";
+    site.write("in.toml", routes);
+    let printed = site.run("tenants apply in.toml", 1).await;
+    for expected in [
+        "created tenants/a/routes/b",
+        "cannot create tenants/a/routes/c",
+        "2 of 3 changes were applied",
+    ] {
+        assert_contains(&printed, expected);
+    }
+    site.expect("tenants apply in.toml", 1, "nothing was changed")
+        .await;
+
+    site.write("in.toml", routes.replace("'missing'", ""));
+    site.run("tenants apply in.toml", 0).await;
+    site.write(
+        "in.toml",
+        routes
+            .replace("'missing'", "")
+            .replace("to =", "source = 'x*'\nto ="),
+    );
+    site.expect("tenants apply in.toml", 0, "only while its routes change")
+        .await;
+    site.expect("tenants show a", 0, "state = active").await;
+
+    site.run("tenants create other", 0).await;
+    site.write("in.toml", "[tenants.a]");
+    site.expect("tenants apply in.toml", 0, "keep tenants/a/routes/b")
+        .await;
+    site.expect("tenants apply in.toml --prune", 0, "applied 2 changes")
+        .await;
+    site.expect("tenants list", 0, "2 tenants").await;
+}
+
+#[tokio::test]
+async fn commands_upload_list_roll_back_and_delete_a_preset() {
+    let (site, _gateway) = start().await;
+    for version in ["1", "2"] {
+        let preset = json!({
+            "v": 1, "name": "shop", "version": version, "of": "hmac",
+            "options": { "header": "X-Orders-Signature", "id": "json:/id" },
+        });
+        site.write(&format!("{version}.json"), format!("\u{feff}{preset}"));
+    }
+    for (command, code, expected) in [
+        ("plugin upload 1.json --dry-run", 0, "would have uploaded"),
+        ("plugin list", 0, "0 uploads"),
+        ("plugin upload 1.json --name other", 1, "with `--name`"),
+        ("plugin upload 1.json", 0, "uploaded shop: version 1"),
+        ("plugin upload 2.json", 0, "uploaded shop: version 2"),
+        ("plugin list shop", 0, "2 versions"),
+        ("plugin rollback shop", 0, "rolled back shop: version 1"),
+        ("tenants create acme", 0, "acme"),
+        (
+            "sources create acme/orders plugin=shop secrets.secret=env:SECRET",
+            0,
+            "created",
+        ),
+        ("plugin delete shop", 1, "`--force`"),
+        ("plugin delete shop --force", 0, "deleted shop"),
+    ] {
+        site.expect(command, code, expected).await;
+    }
+    assert_eq!(site.json("plugin list").await["items"], json!([]));
+}
+
+#[tokio::test]
+async fn maintenance_commands_report_as_json() {
+    let (site, gateway) = start().await;
+    site.run("tenants create acme", 0).await;
+    site.run("rejections list --help", 0).await;
+    let backup = site.json("backup copy").await;
+    let stores = backup["stores"].as_array().unwrap();
+    assert!(
+        stores.iter().any(|store| store["name"] == "control"),
+        "{backup}"
+    );
+    gateway.kill().await.unwrap();
+    assert_eq!(site.json("restore copy --force").await["ok"], true);
+    assert_eq!(site.json("repair --dry-run").await["damaged"], false);
+}
+
 #[tokio::test]
 async fn another_address_gets_only_the_token_that_is_configured_for_it() {
     let site = site_with("");

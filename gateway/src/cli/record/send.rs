@@ -1,4 +1,4 @@
-//! `hookgate replay`: sends recorded deliveries to a running gateway, unchanged or with new signatures.
+//! `hookgate record send`: sends recorded deliveries to a running gateway, unchanged or with new signatures.
 
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
@@ -13,15 +13,17 @@ use hookgate_plugin_host::sample::{self, SampleError, SampleRequest};
 use hookgate_plugin_tools::vectors::{self, Expectation, Vector, VectorsError};
 use hookgate_process::clock::{Clock as _, SystemClock};
 use hookgate_settings::LoadedConfig;
+use serde_json::{Value, json};
 
-use super::admin_client::runtime;
-use super::send::{post, show};
-use super::source::{self, ConfiguredSources, SourceError};
-use super::{CONFIG, ConfigFile, FAILED, OK};
+use crate::cli::admin_client::runtime;
+use crate::cli::json_report::{self, WithJson};
+use crate::cli::send::{post, show};
+use crate::cli::source::{self, ConfiguredSources, SourceError};
+use crate::cli::{CONFIG, ConfigFile, FAILED, OK};
 
-/// The arguments of `replay`.
+/// The arguments of `record send`.
 #[derive(Debug, clap::Args)]
-pub struct ReplayCommand {
+pub struct SendRecordedCommand {
     /// Files written by `hookgate record`, or directories that contain them
     #[arg(value_name = "PATH", required = true)]
     files: Vec<PathBuf>,
@@ -38,7 +40,7 @@ pub struct ReplayCommand {
 }
 
 #[derive(Debug, thiserror::Error)]
-enum ReplayError {
+enum SendRecordedError {
     #[error(transparent)]
     Source(#[from] SourceError),
     #[error(transparent)]
@@ -56,9 +58,27 @@ enum ReplayError {
 }
 
 /// Sends the deliveries. Returns exit code 0 if every response matched the expectation in its file.
-pub(super) fn run(replay: &ReplayCommand, out: &mut dyn Write, err: &mut dyn Write) -> u8 {
-    let loaded = hookgate_settings::open(&replay.config.config);
-    let (code, message) = match loaded.map(|loaded| replay.run(&loaded, out)) {
+pub(in crate::cli) fn run(
+    arguments: &WithJson<SendRecordedCommand>,
+    out: &mut dyn Write,
+    err: &mut dyn Write,
+) -> u8 {
+    json_report::run(arguments.json, out, |out, report| {
+        let mut responses = Vec::new();
+        let code = send_all(&arguments.command, &mut responses, out, err);
+        report["responses"] = Value::Array(responses);
+        code
+    })
+}
+
+fn send_all(
+    command: &SendRecordedCommand,
+    responses: &mut Vec<Value>,
+    out: &mut dyn Write,
+    err: &mut dyn Write,
+) -> u8 {
+    let loaded = hookgate_settings::open(&command.config.config);
+    let (code, message) = match loaded.map(|loaded| command.run(&loaded, responses, out)) {
         Ok(Ok(0)) => return OK,
         Ok(Ok(odd)) => (
             FAILED,
@@ -71,9 +91,14 @@ pub(super) fn run(replay: &ReplayCommand, out: &mut dyn Write, err: &mut dyn Wri
     code
 }
 
-impl ReplayCommand {
-    /// Sends the deliveries and returns the number of unexpected responses.
-    fn run(&self, loaded: &LoadedConfig, out: &mut dyn Write) -> Result<usize, ReplayError> {
+impl SendRecordedCommand {
+    /// Sends the deliveries, describes each in `responses`, and returns the number of unexpected responses.
+    fn run(
+        &self,
+        loaded: &LoadedConfig,
+        responses: &mut Vec<Value>,
+        out: &mut dyn Write,
+    ) -> Result<usize, SendRecordedError> {
         let to = source::gateway(self.to.as_deref(), &loaded.settings)?;
         let mut files = Vec::new();
         for path in &self.files {
@@ -105,13 +130,17 @@ impl ReplayCommand {
                 if let Some(hint) = self.hint(&reply, expect) {
                     writeln!(out, "hint: {hint}")?;
                 }
-                odd += usize::from(match expect {
+                let is_odd = match expect {
                     Expectation::Valid => !reply.status.is_success(),
                     Expectation::Invalid => {
                         !reply.status.is_client_error()
                             && !matches_reject_kind(&reply, RejectKind::MissingSignature)
                     }
-                });
+                };
+                odd += usize::from(is_odd);
+                responses.push(json!({
+                    "file": file.to_string_lossy(), "status": reply.status.as_u16(), "expected": !is_odd,
+                }));
             }
         }
         Ok(odd)
@@ -137,7 +166,7 @@ fn matches_reject_kind(reply: &BufferedResponse, kind: RejectKind) -> bool {
 }
 
 /// Returns the requests in a file, each with its expected result.
-fn read(file: &Path) -> Result<Vec<(SampleRequest, Expectation)>, ReplayError> {
+fn read(file: &Path) -> Result<Vec<(SampleRequest, Expectation)>, SendRecordedError> {
     let request = |vector: Vector| {
         let request = SampleRequest {
             method: vector.method,
@@ -150,7 +179,7 @@ fn read(file: &Path) -> Result<Vec<(SampleRequest, Expectation)>, ReplayError> {
     };
     let all: Option<Vec<_>> = vectors::read(file)?.into_iter().map(request).collect();
     let all = all.filter(|all| !all.is_empty());
-    all.ok_or_else(|| ReplayError::NotRecorded(file.into()))
+    all.ok_or_else(|| SendRecordedError::NotRecorded(file.into()))
 }
 
 fn source_of(request: &SampleRequest) -> &str {
@@ -161,7 +190,7 @@ fn signed(
     sources: &ConfiguredSources<'_>,
     old: &SampleRequest,
     file: &Path,
-) -> Result<SampleRequest, ReplayError> {
+) -> Result<SampleRequest, SendRecordedError> {
     let name = source_of(old);
     let source = sources.get(name)?;
     let path = format!("/in/{name}");
@@ -172,7 +201,7 @@ fn signed(
         path,
         SystemClock.wall_ms(),
     );
-    signed.map_err(|error| ReplayError::Sign {
+    signed.map_err(|error| SendRecordedError::Sign {
         path: file.into(),
         reason: escape::line(&match error {
             SampleError::Rejected { reason, .. } => {
