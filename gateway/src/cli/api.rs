@@ -3,6 +3,7 @@
 mod client;
 pub(super) mod destinations;
 pub(super) mod objects;
+pub(super) mod plugins;
 mod print;
 mod settings;
 mod tenant_queue;

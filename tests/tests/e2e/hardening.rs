@@ -106,10 +106,11 @@ async fn commands_send_the_token_and_are_denied_without_it() {
     let token_args = ["--admin", &admin, "--admin-token", "file:token"];
     let (code, printed) = run(&[&["events", "list"], &token_args[..]].concat()).await;
     assert_eq!(
-        (code, printed.trim_end().ends_with("0 events")),
+        (code, printed.contains("\n0 events\n")),
         (Some(0), true),
         "{printed}"
     );
+    assert_contains(&printed, "`hookgate history search`");
     let (code, printed) = run(&[&["health"], &token_args[..]].concat()).await;
     assert_eq!(code, Some(0), "{printed}");
     let (code, printed) = run(&["events", "list", "--admin", &admin, "--admin-token", TOKEN]).await;

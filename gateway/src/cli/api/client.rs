@@ -274,19 +274,37 @@ impl ApiClient {
         precondition: Option<(HeaderName, HeaderValue)>,
         body: &Value,
     ) -> Result<ApiResponse> {
-        let mut request = Request::builder()
-            .method(method)
-            .uri(format!("{}/{path}", self.base))
-            .header(header::AUTHORIZATION, self.token.authorization())
-            .header(header::CONTENT_TYPE, "application/json");
-        if let Some((name, value)) = precondition {
-            request = request.header(name, value);
-        }
         let body = if body.is_null() {
             String::new()
         } else {
             body.to_string()
         };
+        self.send_bytes(method, path, precondition, "application/json", body.into())
+    }
+
+    /// Sends a file with `PUT`, and returns the body of the response.
+    pub fn upload(&self, path: &str, content: Vec<u8>) -> Result<Value> {
+        let content_type = "application/octet-stream";
+        let response = self.send_bytes(Method::PUT, path, None, content_type, content)?;
+        Ok(response.body)
+    }
+
+    fn send_bytes(
+        &self,
+        method: Method,
+        path: &str,
+        precondition: Option<(HeaderName, HeaderValue)>,
+        content_type: &'static str,
+        body: Vec<u8>,
+    ) -> Result<ApiResponse> {
+        let mut request = Request::builder()
+            .method(method)
+            .uri(format!("{}/{path}", self.base))
+            .header(header::AUTHORIZATION, self.token.authorization())
+            .header(header::CONTENT_TYPE, content_type);
+        if let Some((name, value)) = precondition {
+            request = request.header(name, value);
+        }
         let sent = send_to(ListenerKind::Api, &self.endpoint, request, body.into());
         let response = runtime()?.block_on(async { tokio::time::timeout(TIMEOUT, sent).await });
         let response = response.map_err(|_| {

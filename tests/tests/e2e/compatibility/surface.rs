@@ -21,7 +21,14 @@ async fn output(line: &str) -> String {
 /// Returns every command, alone and with each of its long flags.
 async fn commands_and_flags() -> Vec<String> {
     let mut names = Vec::new();
-    let mut unvisited = vec!["hookgate".to_owned(), "hookgate-worker".to_owned()];
+    // No help lists the last two.
+    let roots = [
+        "hookgate",
+        "hookgate-worker",
+        "hookgate replay",
+        "hookgate parked replay",
+    ];
+    let mut unvisited = Vec::from(roots.map(str::to_owned));
     while let Some(command) = unvisited.pop() {
         let help = output(&format!("{command} --help")).await;
         let mut heading = "";

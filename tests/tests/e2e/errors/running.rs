@@ -152,7 +152,7 @@ async fn every_command_has_its_help() {
         &["send"],
         &["listen"],
         &["record"],
-        &["replay"],
+        &["record", "send"],
         &["providers"],
         &["plugin"],
         &["plugin", "new"],
