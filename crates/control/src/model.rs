@@ -1,5 +1,6 @@
-//! A tenant's document and state, and operations on the JSON of its settings.
+//! A tenant's document and state, the portal's brand, and operations on the JSON of its settings.
 
+pub(crate) mod brand;
 pub(crate) mod document;
 pub(crate) mod partial;
 pub(crate) mod state;

@@ -2,6 +2,7 @@
 
 pub(crate) mod audit;
 mod database;
+mod display_names;
 pub(crate) mod file_tenants;
 pub(crate) mod identity;
 pub(crate) mod parking_records;

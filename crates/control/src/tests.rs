@@ -1,6 +1,7 @@
 //! The contract that both stores pass, through the HTTP interface. This file contains the setup.
 
 mod access;
+mod display_names;
 mod follower;
 mod host;
 mod identity;
@@ -44,6 +45,7 @@ const FILE_TENANT: &str = "
     sources.github = { plugin = 'github', secrets.secret = ['env:GITHUB'], options.probe = true }
     destinations.app = { url = 'https://user:hush@example.com/hush?hush', headers.a = 'hush', proxy = 'http://user:password@proxy', merge.table = 't' }
     routes = [{ to = ['app'] }]
+    display_name = ' In File '
     limits.rate = 0.5";
 
 /// A place for a store, which does not exist yet.
@@ -122,6 +124,7 @@ impl Site {
             global_destinations: ["archive".into(), "acme/global".into()].into(),
             allows_destinations: true,
             single_sign_on: None,
+            brand: Arc::default(),
             audit_retention: 24 * HOUR,
         })
     }

@@ -23,6 +23,7 @@ mod addresses;
 pub mod api;
 mod credentials;
 mod destination;
+mod display_name;
 mod kafka;
 mod limits;
 mod merge;
@@ -35,6 +36,7 @@ pub mod units;
 
 pub use credentials::*;
 pub use destination::*;
+pub use display_name::*;
 pub use kafka::*;
 pub use limits::*;
 pub use merge::*;

@@ -8,13 +8,15 @@ use std::time::Duration;
 
 use hookgate_config::document::Shape;
 use hookgate_control::{
-    ControlSettings, EncryptionKey, Keyring, Location, SingleSignOn, TenantDocument, TokenDigest,
+    Brand, ControlSettings, EncryptionKey, Keyring, Location, SingleSignOn, TenantDocument,
+    TokenDigest,
 };
 use hookgate_net::address::is_local_host;
 use hookgate_process::admin::AdminToken;
-use hookgate_schema::LimitsTable;
+use hookgate_schema::{LimitsTable, parse_display_name};
 use serde::Deserialize;
 
+use super::logo;
 use super::problem::{KeyPath, Problem, Problems};
 use super::secret::{Environment, SecretRef, SecretRefs};
 use super::sso::Sso;
@@ -47,6 +49,12 @@ pub(crate) struct Api {
     /// The URL at which browsers reach this listener, without a path. Links to the
     /// [portal](../guides/console.md#the-portal) start with it. Default: the address of `listen`.
     pub console_url: Option<String>,
+    /// The name that [the portal](../guides/console.md#the-portal) and the sign-in page show, of at most 100 characters.
+    /// Default `"Hookgate"`.
+    pub portal_name: Option<String>,
+    /// A PNG, JPEG, WebP or SVG file of at most 256 KiB, which is shown beside `portal_name`. Default: Hookgate's logo, or
+    /// none if `portal_name` is set.
+    pub portal_logo: Option<PathBuf>,
     /// Single sign-on for the console.
     pub sso: Option<Sso>,
     /// Whether the API's tenants may have destinations and routes, for which `hookgate serve` runs its worker. Set it to
@@ -68,6 +76,8 @@ impl Default for Api {
             database: None,
             ingress_url: None,
             console_url: None,
+            portal_name: None,
+            portal_logo: None,
             sso: None,
             destinations: true,
             audit_retention: Time(Duration::from_hours(365 * 24)),
@@ -90,6 +100,9 @@ pub struct ApiSettings {
     pub ingress_url: Option<String>,
     /// The URL at which browsers reach the listener, without a trailing slash.
     pub console_url: Option<String>,
+    pub(super) portal_name: Option<String>,
+    /// The file of the portal's logo.
+    pub portal_logo: Option<PathBuf>,
     pub(super) single_sign_on: Option<SingleSignOn>,
     pub(super) admin_token: Option<SecretRef>,
     /// The locations of the keys that encrypt tenants' secrets.
@@ -160,6 +173,17 @@ impl Api {
             problems.add_new(problem.hint("write it as \"https://hooks.example.com\""));
         }
         Some(url.to_owned())
+    }
+
+    /// Checks `portal_name`, and returns it without the blanks around it.
+    pub(super) fn portal_name(&self, problems: &mut Problems) -> Option<String> {
+        match parse_display_name(self.portal_name.as_deref()?) {
+            Ok(name) => name.map(str::to_owned),
+            Err(message) => {
+                problems.add_new(Problem::error(key_path("portal_name"), message));
+                None
+            }
+        }
     }
 
     /// Checks `console_url`, and returns it without a trailing slash.
@@ -251,6 +275,13 @@ impl ApiSettings {
                 problems.add(Problem::error(key_path("admin_token"), message));
             })
             .ok()?;
+        let brand = Brand {
+            name: self.portal_name.clone(),
+            logo: self
+                .portal_logo
+                .as_deref()
+                .and_then(|path| logo::read(path, environment, problems)),
+        };
         let file_tenants = self.file_tenants.tenants.iter();
         Some(ControlSettings {
             location: database.unwrap_or_else(|| Location::Directory(self.directory.clone())),
@@ -262,6 +293,7 @@ impl ApiSettings {
             global_destinations: self.global_destinations.clone(),
             allows_destinations: self.allows_destinations,
             single_sign_on: self.single_sign_on.clone(),
+            brand: Arc::new(brand),
             audit_retention: self.audit_retention,
         })
     }

@@ -266,6 +266,9 @@ pub(crate) struct Fetch {
 #[derive(Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct Tenant {
+    /// The name that the console and the portal show, such as `"Acme Corp"`, of at most 100 characters. Default: the
+    /// tenant's name.
+    pub display_name: Option<String>,
     // Boxed, because each tenant's map has room for at least 11 values.
     /// The tenant's sources, by name. Source names follow the same rules as tenant names. Each source is served at
     /// `/in/TENANT/SOURCE`.

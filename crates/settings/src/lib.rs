@@ -20,6 +20,7 @@ mod file;
 mod limits;
 pub mod listen;
 mod local_files;
+mod logo;
 mod loops;
 mod policy;
 mod proxy;

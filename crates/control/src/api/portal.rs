@@ -15,7 +15,7 @@ use super::state::ApiState;
 use crate::keys::TokenDigest;
 use crate::operations::call::Call;
 use crate::operations::sessions::{PortalLink, PortalLinkSettings};
-use crate::problem::{ApiError, ApiResult};
+use crate::problem::ApiResult;
 
 pub(super) fn routes() -> OpenApiRouter<Arc<ApiState>> {
     OpenApiRouter::new()
@@ -36,11 +36,14 @@ async fn create_portal_link(
     call: Call,
     JsonBody(settings): JsonBody<PortalLinkSettings>,
 ) -> ApiResult<Response> {
-    // Otherwise a session could renew itself.
-    let Extension(token) =
-        token.ok_or_else(|| ApiError::forbidden("", "only a token may create a link"))?;
     let link = state
-        .run(move |control| control.create_portal_link(&call, token, &tenant, &settings))
+        .run(move |control| {
+            let token = match token {
+                Some(Extension(token)) => token,
+                None => control.link_issuer(&call.actor)?,
+            };
+            control.create_portal_link(&call, token, &tenant, &settings)
+        })
         .await?;
     Ok(reply::json(StatusCode::CREATED, &link))
 }

@@ -82,7 +82,7 @@ async fn get_tenant(
     Ok(reply::object(outcome, |outcome| outcome.value))
 }
 
-/// Creates, pauses, disables or resumes a tenant.
+/// Creates, pauses, disables or resumes a tenant, or sets its display name.
 #[utoipa::path(
     put, path = "/tenants/{tenant}", tag = "tenants", params(("tenant" = String, Path), DryRun, Preconditions), request_body = TenantSettings,
     responses(

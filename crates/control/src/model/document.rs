@@ -6,6 +6,7 @@ use hookgate_config::secret::SecretRef;
 use hookgate_schema::api::{ApiValue as _, Secret, SecretReference};
 use hookgate_schema::{
     DestinationSettings, Limits, QueueAssignment, RouteSettings, SourceSettings, Unmatched,
+    parse_display_name,
 };
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -29,6 +30,9 @@ pub struct TenantDocument {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) queue: Option<QueueAssignment>,
     pub(crate) secrets: SecretValues,
+    /// Only for a tenant of the file. The store keeps display names outside the document.
+    #[serde(skip)]
+    pub(crate) display_name: Option<String>,
 }
 
 /// The values of a tenant's secrets, by id.
@@ -103,6 +107,10 @@ impl TenantDocument {
                 .and_then(|value| value.clone().try_into().ok()),
             queue: None,
             secrets: SecretValues::default(),
+            display_name: tenant
+                .get("display_name")
+                .and_then(|value| parse_display_name(value.as_str()?).ok()?)
+                .map(str::to_owned),
         };
         for secret in document.all_secrets() {
             if let Secret::Value(text) = secret {

@@ -48,6 +48,7 @@ impl TenantDocument {
             unmatched: self.unmatched,
             queue: self.queue.clone(),
             secrets: self.secrets.clone(),
+            display_name: None,
         }
     }
 

@@ -227,6 +227,25 @@ impl Control {
         Ok(())
     }
 
+    /// Returns the token with which the links of a visitor of the console end. A user of single sign-on has no token, and
+    /// gets `api.admin_token`.
+    pub fn link_issuer(&self, visitor: &Actor) -> ApiResult<TokenDigest> {
+        // Otherwise a session of the portal could renew itself.
+        if visitor.role != Role::Admin {
+            return Err(ApiError::forbidden(
+                "",
+                "only an admin may create a link in the console",
+            ));
+        }
+        let token = match visitor.id.as_str() {
+            "configuration" | "sso" => self.host.settings().admin_token,
+            id => self.with_store(|store| store.token_digest(id))?,
+        };
+        token.ok_or_else(|| {
+            ApiError::forbidden("", "a link belongs to a token, and this session has none\nhint: sign in with an admin token")
+        })
+    }
+
     /// Creates a link that is valid as long as the caller's `token` is.
     pub fn create_portal_link(
         &self,

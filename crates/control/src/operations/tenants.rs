@@ -6,9 +6,10 @@ use std::time::Duration;
 use axum::http::StatusCode;
 use hookgate_config::problem::{KeyPath, Problem, Severity};
 use hookgate_process::clock::millis;
-use hookgate_schema::Limits;
 use hookgate_schema::api::Timestamp;
+use hookgate_schema::{Limits, parse_display_name};
 use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
 use utoipa::ToSchema;
 
 use super::Control;
@@ -40,6 +41,8 @@ const SYSTEM_TENANT: &str = "_hookgate";
 pub struct Tenant {
     /// The tenant's name.
     pub name: String,
+    /// The name that people see, such as `Acme Corp`.
+    pub display_name: Option<String>,
     /// Whether its events are accepted and delivered.
     pub state: TenantState,
     /// Where the tenant is defined.
@@ -56,6 +59,9 @@ pub struct Tenant {
 pub(crate) struct TenantSettings {
     /// Without this field, a new tenant is active and an existing one keeps its state.
     pub state: Option<RequestedState>,
+    /// The name that people see, such as `Acme Corp`, of at most 100 characters. An empty one removes it. Without this field,
+    /// an existing tenant keeps its display name.
+    pub display_name: Option<String>,
     /// Whether a new tenant takes over the events, history and tokens of a tenant that the configuration file has had under
     /// this name. Without it, the name of such a tenant gets 409 if any data may be left.
     pub inherit: Option<bool>,
@@ -118,9 +124,10 @@ pub(crate) enum RequestedState {
 }
 
 impl Tenant {
-    fn from_file(name: &str) -> Self {
+    fn from_file(name: &str, document: Option<&TenantDocument>) -> Self {
         Self {
             name: name.to_owned(),
+            display_name: document.and_then(|document| document.display_name.clone()),
             state: TenantState::Active,
             managed_by: ManagedBy::File,
             updated_at: None,
@@ -128,9 +135,11 @@ impl Tenant {
         }
     }
 
-    fn from_row(row: &TenantRow) -> Self {
+    fn from_row(row: &TenantRow, display_name: Option<String>) -> Self {
         Self {
             name: row.name.clone(),
+            // Release 0.3.0 deletes a tenant without its display name.
+            display_name: display_name.filter(|_| !row.state.is_deleted()),
             state: row.state,
             managed_by: ManagedBy::Api,
             updated_at: Some(Timestamp(row.updated_at)),
@@ -138,9 +147,17 @@ impl Tenant {
         }
     }
 
+    /// Returns the input of the entity tag. Without a display name, the tag is the same as in release 0.3.0.
+    fn tagged_value(&self) -> Value {
+        match &self.display_name {
+            Some(display_name) => json!([self.state, display_name]),
+            None => json!(self.state),
+        }
+    }
+
     fn into_outcome(self) -> Outcome<Self> {
         Outcome {
-            etag: etag(&self.state),
+            etag: etag(&self.tagged_value()),
             managed_by: self.managed_by,
             value: self,
             is_new: false,
@@ -165,13 +182,17 @@ impl Control {
             .range::<str, _>((Bound::Excluded(after), Bound::Unbounded));
         let mut all: Vec<_> = in_file
             .take(limit)
-            .map(|(name, _)| Tenant::from_file(name))
+            .map(|(name, document)| Tenant::from_file(name, Some(document)))
             .collect();
-        all.extend(
-            self.with_store(|store| store.tenants(after, limit as u64))?
-                .iter()
-                .map(Tenant::from_row),
-        );
+        let rows = self.with_store(|store| store.tenants(after, limit as u64))?;
+        if let Some((first, last)) = rows.first().zip(rows.last()) {
+            let mut names =
+                self.with_store(|store| store.display_names(&first.name, &last.name))?;
+            all.extend(
+                rows.iter()
+                    .map(|row| Tenant::from_row(row, names.remove(&row.name))),
+            );
+        }
         all.sort_by(|a, b| a.name.cmp(&b.name));
         all.dedup_by(|a, b| a.name == b.name);
         all.truncate(limit);
@@ -184,12 +205,20 @@ impl Control {
     }
 
     pub fn get_tenant(&self, name: &str) -> ApiResult<Outcome<Tenant>> {
-        if name == SYSTEM_TENANT || self.host.settings().file_tenants.contains_key(name) {
-            return Ok(Tenant::from_file(name).into_outcome());
+        let settings = self.host.settings();
+        let in_file = settings.file_tenants.get(name);
+        if name == SYSTEM_TENANT || in_file.is_some() {
+            return Ok(Tenant::from_file(name, in_file).into_outcome());
         }
         let row =
             Some(self.with_store(|store| store.tenant(name))?).filter(|row| self.holds_name(row));
-        Ok(Tenant::from_row(&row.ok_or_else(|| ApiError::not_found("tenant"))?).into_outcome())
+        let row = row.ok_or_else(|| ApiError::not_found("tenant"))?;
+        Ok(self.tenant_of(&row)?.into_outcome())
+    }
+
+    fn tenant_of(&self, row: &TenantRow) -> Result<Tenant> {
+        let display_name = self.with_store(|store| store.display_name(&row.name))?;
+        Ok(Tenant::from_row(row, display_name))
     }
 
     pub fn document(&self, name: &str) -> ApiResult<(TenantDocument, ManagedBy)> {
@@ -310,14 +339,20 @@ impl Control {
         settings: &TenantSettings,
         former: FormerTenant,
     ) -> ApiResult<Outcome<Tenant>> {
+        let requested = settings
+            .display_name
+            .as_deref()
+            .map(parse_display_name)
+            .transpose();
+        let requested = requested.map_err(|message| ApiError::invalid("display_name", message))?;
         self.update(call, name, |row| {
-            let before = row.state;
+            let before = self.tenant_of(row)?;
             let is_new = row.state.is_deleted();
             if is_new && self.holds_name(row) {
                 let message = "a deleted tenant had this name, which stays reserved while its events may be remembered";
                 return Err(ApiError::conflict(format!("{message}\nhint: choose another name, or wait until its `reserved_until`")));
             }
-            call.check((!is_new).then_some(&before))?;
+            call.check((!is_new).then_some(&before.tagged_value()))?;
             let inherits = is_new && settings.inherit == Some(true);
             if is_new && !inherits {
                 former.check_unused()?;
@@ -325,19 +360,25 @@ impl Control {
             row.state = match settings.state {
                 Some(RequestedState::Paused) => TenantState::Paused,
                 Some(RequestedState::Disabled) => TenantState::Disabled,
-                None if !is_new => before,
+                None if !is_new => before.state,
                 Some(RequestedState::Active) | None => TenantState::Active,
             };
             if is_new {
                 self.validate(name, &TenantDocument::default(), &KeyPath::default())?;
                 row.encrypt(&self.host.settings().keys, &TenantDocument::default())?;
             }
-            let audit = (row.state != before).then(|| AuditRecord {
-                fields: std::iter::once("state").chain(inherits.then_some(INHERIT)).map(String::from).collect(),
+            let display_name = requested.unwrap_or(before.display_name.as_deref());
+            let is_renamed = display_name != before.display_name.as_deref();
+            row.new_display_name = is_renamed.then(|| display_name.unwrap_or_default().to_owned());
+            let changes = [("state", row.state != before.state), ("display_name", is_renamed), (INHERIT, inherits)];
+            let fields: Vec<_> = changes.into_iter().filter(|(_, is_changed)| *is_changed).map(|(field, _)| field.to_owned()).collect();
+            let audit = (!fields.is_empty()).then(|| AuditRecord {
+                fields,
                 ..self.audit(&call.actor, if is_new { "create" } else { "update" }, Some(name), format!("tenants/{name}"))
             });
             (row.updated_at, row.reserved_until) = (audit.as_ref().map_or(row.updated_at, |audit| audit.at.0), 0);
-            Ok((Outcome { is_new, ..Tenant::from_row(row).into_outcome() }, audit))
+            let tenant = Tenant::from_row(row, display_name.map(str::to_owned));
+            Ok((Outcome { is_new, ..tenant.into_outcome() }, audit))
         })
     }
 
@@ -358,9 +399,9 @@ impl Control {
                 former.check_unused()?;
                 return Err(ApiError::not_found("tenant"));
             }
-            call.check(Some(&row.state))?;
+            call.check(Some(&self.tenant_of(row)?.tagged_value()))?;
             if row.state.is_deleted() && !is_from_file {
-                return Ok((Tenant::from_row(row).into_outcome(), None));
+                return Ok((Tenant::from_row(row, None).into_outcome(), None));
             }
             // A tenant whose key is lost can still be deleted.
             let config = self.decrypt(row).unwrap_or_default().to_config(name);
@@ -373,7 +414,7 @@ impl Control {
                     + millis(self.host.validate(&config).claim_ttl.min(MAX_RESERVATION)),
                 ..TenantRow::unused(name)
             };
-            Ok((Tenant::from_row(row).into_outcome(), Some(audit)))
+            Ok((Tenant::from_row(row, None).into_outcome(), Some(audit)))
         })
     }
 

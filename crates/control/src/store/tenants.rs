@@ -60,6 +60,8 @@ pub(crate) struct TenantRow {
     pub reserved_until: u64,
     pub key_id: String,
     pub document: Vec<u8>,
+    /// The display name to store together with this row. An empty one removes it. Reading a row does not set this field.
+    pub new_display_name: Option<String>,
 }
 
 impl TenantRow {
@@ -73,6 +75,7 @@ impl TenantRow {
             reserved_until: 0,
             key_id: String::new(),
             document: Vec::new(),
+            new_display_name: None,
         }
     }
 
@@ -85,6 +88,7 @@ impl TenantRow {
             reserved_until: row.unsigned(4)?,
             key_id: row.text(5)?.to_owned(),
             document: row.bytes(6).unwrap_or_default().to_vec(),
+            new_display_name: None,
         })
     }
 
@@ -252,6 +256,11 @@ impl ControlStore {
                     if !audit.fields.iter().any(|field| field == INHERIT) {
                         self.revoke_credentials(&row.name)?;
                     }
+                }
+                if let Some(display_name) = &row.new_display_name {
+                    self.put_display_name(&row.name, display_name)?;
+                } else if before.state.is_deleted() || row.state.is_deleted() {
+                    self.put_display_name(&row.name, "")?;
                 }
                 head.replace(before.version, audit.at.0.max(head.version + 1));
                 self.upsert(row, head.version)?;

@@ -92,6 +92,16 @@ impl ControlStore {
         rows.first().map(token).transpose()
     }
 
+    /// Returns the digest of the token with this id.
+    pub(crate) fn token_digest(&self, id: &str) -> Result<Option<TokenDigest>> {
+        let sql = "SELECT digest FROM {tokens} WHERE id = $1";
+        let Some(row) = self.database.query(sql, &[id.into()])?.pop() else {
+            return Ok(None);
+        };
+        let digest = <[u8; 32]>::try_from(row.bytes(0)?).map_err(|_| ControlError::Damaged)?;
+        Ok(Some(TokenDigest(digest)))
+    }
+
     /// Lists all tokens, or those of one tenant, by id.
     pub(crate) fn tokens(
         &self,

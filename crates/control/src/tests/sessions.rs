@@ -141,6 +141,29 @@ fn a_link_gives_the_role_of_its_tenant_for_a_limited_time() {
 }
 
 #[test]
+fn a_link_from_the_console_ends_with_the_token_of_the_admin() {
+    let site = Site::sqlite();
+    let process = site.start();
+    process.tenant("acme");
+    let token = process.token(&json!({ "name": "support", "role": "admin" }));
+    let admin = process.visitor(&process.sign_in(&token)).unwrap();
+    let request = Request::post("/api/v1/tenants/acme/portal-links").body(Body::empty());
+    let body = process.runtime.block_on(async {
+        let response = process
+            .api
+            .respond_as(admin.clone(), request.unwrap())
+            .await;
+        response.into_body().collect().await.unwrap().to_bytes()
+    });
+    let link: Value = serde_json::from_slice(&body).unwrap();
+    let (_, code) = link["url"].as_str().unwrap().split_once("#code=").unwrap();
+    let session = process.open("acme", code).unwrap();
+    assert_eq!(process.visitor(&session).unwrap().role, Role::Tenant);
+    process.admin(&format!("DELETE tokens/{}", admin.id), &json!({}), 204);
+    assert_eq!(process.status_of(&session), 401);
+}
+
+#[test]
 fn links_and_sessions_end_with_the_token_that_made_them() {
     let site = Site::sqlite();
     let process = site.start();
@@ -268,7 +291,7 @@ fn the_lookups_of_one_tenants_credentials_do_not_delay_other_requests() {
         })
     });
     let flood: Vec<_> = flood.collect();
-    let request = Request::get("/api/v1/tenants/other").body(Body::empty());
+    let request = Request::get("/api/v1/tenants/other/limits").body(Body::empty());
     // Tasks start in the order in which they were spawned.
     let shared = Arc::clone(&process);
     let response = process

@@ -1,4 +1,4 @@
-//! Tests the diagnostics for `api.console_url` and `[api.sso]`.
+//! Tests the diagnostics for `api.console_url`, `[api.sso]`, the portal's brand and display names.
 
 use super::*;
 
@@ -83,5 +83,64 @@ fn each_mistake_is_named() {
             world.report()
         );
         assert_eq!(world.load().is_err(), is_error, "{mistake}");
+    }
+}
+
+#[test]
+fn an_unusable_logo_is_a_warning() {
+    let text = "[api]
+        encryption_keys = ['env:LONG']
+        portal_name = ' Shop Cloud '
+        portal_logo = 'brand.svg'";
+    let svg = "\u{feff}<?xml version='1.0'?>\r\n<svg xmlns='http://www.w3.org/2000/svg'/>\r\n";
+    let large = format!("{svg}{}", " ".repeat(256 << 10));
+    for (file, content, warning) in [
+        ("brand.svg", svg, None),
+        ("other.svg", svg, Some("brand.svg cannot be read")),
+        (
+            "brand.svg",
+            "<html></html>",
+            Some("is not a PNG, JPEG, WebP or SVG image"),
+        ),
+        ("brand.svg", large.as_str(), Some("is larger than 256 KiB")),
+    ] {
+        let world = World::with_config(text)
+            .variable("LONG", "an encryption key of more than 32 characters")
+            .file(file, content);
+        let (control, problems) = world.load().unwrap().control(&world);
+        let brand = control.unwrap().brand;
+        assert_eq!(brand.name.as_deref(), Some("Shop Cloud"));
+        assert_eq!(brand.logo.is_some(), warning.is_none());
+        assert!(
+            problems.to_string().contains(warning.unwrap_or_default()),
+            "{problems}"
+        );
+    }
+}
+
+#[test]
+fn a_display_name_may_be_any_single_line() {
+    for (text, expected) in [
+        ("tenants.acme.display_name = 'Acme Corp'", None),
+        (
+            "tenants.acme.display_name = \"a\\nb\"",
+            Some("tenants.acme.display_name: the name must be one line"),
+        ),
+        (
+            "api.portal_name = \"a\\nb\"",
+            Some("api.portal_name: the name must be one line"),
+        ),
+        (
+            "[tenants.'Acme Corp']",
+            Some("put any other text in `display_name`"),
+        ),
+    ] {
+        let world = World::with_config(text);
+        assert_eq!(world.load().is_err(), expected.is_some(), "{text}");
+        assert!(
+            world.report().contains(expected.unwrap_or_default()),
+            "{}",
+            world.report()
+        );
     }
 }

@@ -19,6 +19,8 @@ pub(super) fn settings(
     Some(ApiSettings {
         ingress_url: api.validate(problems),
         console_url: api.console_url(problems),
+        portal_name: api.portal_name(problems),
+        portal_logo: api.portal_logo.as_ref().map(|path| directory.join(path)),
         single_sign_on: api.sso.as_ref().and_then(|sso| sso.settings(problems)),
         listen: address(&api.listen, "api", problems),
         is_tls: api.tls_certificate.is_some(),

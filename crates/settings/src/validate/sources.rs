@@ -7,7 +7,7 @@ use hookgate_ingest::tenants::{SourceHistory, TenantLimits};
 use hookgate_plugin_host::json::is_pointer;
 use hookgate_plugin_host::keys::HostPattern;
 use hookgate_plugin_host::ordering::KeyLocator;
-use hookgate_schema::{Ordering, Redelivery, Source};
+use hookgate_schema::{Ordering, Redelivery, Source, parse_display_name};
 
 use super::{fixed, public_url};
 use crate::problem::{KeyPath, Problem, Problems};
@@ -26,7 +26,20 @@ pub(super) fn sources(
 ) -> Vec<SourceSettings> {
     let mut all = Vec::new();
     for (tenant, tenant_config) in &config.tenants {
-        let tenant_name = name(tenant, &KeyPath::new(&["tenants", tenant]), problems);
+        let at = KeyPath::new(&["tenants", tenant]);
+        if let Some(Err(message)) = tenant_config
+            .display_name
+            .as_deref()
+            .map(parse_display_name)
+        {
+            problems.add_new(Problem::error(at.then("display_name"), message));
+        }
+        let tenant_name = name(
+            tenant,
+            &at,
+            "; put any other text in `display_name`",
+            problems,
+        );
         for (source, written) in &tenant_config.sources {
             let path = source_path(tenant, source);
             // Check this before the name, which may add an error at the same path. A source that could not be parsed is
@@ -41,7 +54,7 @@ pub(super) fn sources(
                 let found = public_url::check(url, &route, path.then("public_url"));
                 problems.add_all(found.into_iter().collect());
             }
-            let source_name = name(source, &path, problems);
+            let source_name = name(source, &path, "", problems);
             if let (Some(tenant), Some(name)) = (&tenant_name, source_name) {
                 let default_ttl = config.store.claim_ttl;
                 all.push(source_settings(
@@ -61,12 +74,16 @@ pub(super) fn sources(
     all
 }
 
-fn name(text: &str, path: &KeyPath, problems: &mut Problems) -> Option<Name> {
+/// Checks a name. `advice` is appended to the hint.
+fn name(text: &str, path: &KeyPath, advice: &str, problems: &mut Problems) -> Option<Name> {
     let name = Name::new(text);
     if name.is_none() {
-        problems.add_new(Problem::error(path.clone(), format!("{text:?} is not a valid name")).hint(
-            "use at most 63 lower-case letters, digits and hyphens, and do not start with a hyphen",
-        ));
+        let hint = format!(
+            "use at most 63 lower-case letters, digits and hyphens, and do not start with a hyphen{advice}"
+        );
+        problems.add_new(
+            Problem::error(path.clone(), format!("{text:?} is not a valid name")).hint(hint),
+        );
     }
     name
 }
