@@ -1,14 +1,17 @@
 //! One module for each section of the console.
 
+pub(crate) mod audit;
 pub(crate) mod destination_form;
 pub(crate) mod destinations;
 pub(crate) mod editor;
 pub(crate) mod event;
 pub(crate) mod events;
+pub(crate) mod limits;
 pub(crate) mod overview;
 pub(crate) mod parked;
 pub(crate) mod parked_list;
 pub(crate) mod plugins;
+pub(crate) mod portal_links;
 pub(crate) mod preview;
 pub(crate) mod rejections;
 pub(crate) mod replays;
@@ -22,6 +25,7 @@ pub(crate) mod sources;
 pub(crate) mod tenant;
 mod tenant_queue;
 pub(crate) mod tenants;
+pub(crate) mod tokens;
 mod usage;
 
 use crate::visit::{Visit, with_query};

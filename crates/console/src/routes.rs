@@ -9,7 +9,7 @@ use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{IntoResponse as _, Redirect, Response};
 use axum::routing::{MethodFilter, MethodRouter, get, on, post};
 use axum::{Router, body::Body};
-use hookgate_control::{Api, Role};
+use hookgate_control::{Api, Brand, Role, Tenant};
 use hookgate_process::clock::SharedClock;
 
 use crate::client::{ApiClient, Problem, Result};
@@ -19,12 +19,17 @@ use crate::pages::editor::{self, ObjectForm};
 use crate::pages::routing::RouteForm;
 use crate::pages::source_form::{self, SourceForm};
 use crate::pages::{
-    destinations, event, events, overview, parked, parked_list, plugins, preview, rejections,
-    replays, routing, sign_in, source, sources, tenant, tenants,
+    audit, destinations, event, events, limits, overview, parked, parked_list, plugins,
+    portal_links, preview, rejections, replays, routing, sign_in, source, sources, tenant, tenants,
+    tokens,
 };
 use crate::session;
-use crate::view::layout::{self, Reply};
+use crate::view::layout::{self, Frame, Reply};
 use crate::visit::{Visit, link, with_query};
+
+/// Keeps an SVG logo from running scripts or loading anything, also if it is opened as a page.
+const LOGO_POLICY: &str =
+    "default-src 'none'; style-src 'unsafe-inline'; img-src data:; frame-ancestors 'none'; sandbox";
 
 struct PageState {
     api: Arc<Api>,
@@ -51,6 +56,12 @@ fn shared_pages() -> Routes {
             show(destinations::show).merge(act(destinations::change)),
         )
         .route("/parked", show(parked_list::list))
+        .route("/tokens", show(tokens::list).merge(act(tokens::revoke)))
+        .route(
+            "/new-token",
+            show(tokens::show_new).merge(act(tokens::create)),
+        )
+        .route("/audit", show(audit::list))
 }
 
 /// An object may have the name `new`, so the forms that add one are beside their lists.
@@ -80,6 +91,11 @@ fn tenant_pages() -> Routes {
         .route(
             "/replays/{object}",
             show(replays::show).merge(act(replays::cancel)),
+        )
+        .route("/limits", show(limits::show).merge(act(limits::save)))
+        .route(
+            "/portal-links",
+            show(portal_links::show).merge(act(portal_links::change)),
         )
         .route("/settings", show(tenant::show).merge(act(tenant::change)))
 }
@@ -114,6 +130,8 @@ pub(crate) fn all(api: &Arc<Api>, clock: SharedClock) -> Router {
             "/console/tenants/{tenant}/portal",
             get(sign_in::show_link).post(sign_in::open_link),
         )
+        .route(layout::LOGO, get(logo))
+        .fallback(unknown_page)
         .with_state(Arc::clone(api))
         .route(
             "/console/assets/console.css",
@@ -127,29 +145,50 @@ pub(crate) fn all(api: &Arc<Api>, clock: SharedClock) -> Router {
             "/console/assets/icon.svg",
             asset("image/svg+xml", include_str!("../assets/icon.svg")),
         )
-        .fallback(async || layout::bare_problem(&Problem::not_found("page")))
+        .route(
+            "/console/assets/blank.svg",
+            asset("image/svg+xml", include_str!("../assets/blank.svg")),
+        )
 }
 
-/// Serves a file that browsers revalidate, so that they notice an upgrade.
-fn asset(media_type: &'static str, text: &'static str) -> MethodRouter {
+/// Responds with a file that browsers revalidate, so that they notice an upgrade or a reload.
+fn file(request: &HeaderMap, media_type: &str, content: &[u8]) -> Response {
     let mut hasher = DefaultHasher::new();
-    text.hash(&mut hasher);
+    content.hash(&mut hasher);
     let tag = format!("\"{:x}\"", hasher.finish());
-    get(async move |request: HeaderMap| {
-        let is_known = request
-            .get(header::IF_NONE_MATCH)
-            .is_some_and(|known| *known == tag);
-        let headers = [
-            (header::CONTENT_TYPE, media_type),
-            (header::CACHE_CONTROL, "no-cache"),
-            (header::ETAG, &tag),
-        ];
-        if is_known {
-            (StatusCode::NOT_MODIFIED, headers).into_response()
-        } else {
-            (headers, text).into_response()
-        }
-    })
+    let is_known = request
+        .get(header::IF_NONE_MATCH)
+        .is_some_and(|known| *known == tag);
+    let headers = [
+        (header::CONTENT_TYPE, media_type),
+        (header::CACHE_CONTROL, "no-cache"),
+        (header::ETAG, &tag),
+    ];
+    if is_known {
+        (StatusCode::NOT_MODIFIED, headers).into_response()
+    } else {
+        (headers, content.to_vec()).into_response()
+    }
+}
+
+fn asset(media_type: &'static str, text: &'static str) -> MethodRouter {
+    get(async move |request: HeaderMap| file(&request, media_type, text.as_bytes()))
+}
+
+async fn logo(State(api): State<Arc<Api>>, request: HeaderMap) -> Response {
+    let brand = api.brand();
+    let Some(logo) = &brand.logo else {
+        return StatusCode::NOT_FOUND.into_response();
+    };
+    let headers = [
+        (header::CONTENT_SECURITY_POLICY, LOGO_POLICY),
+        (header::CONTENT_DISPOSITION, "attachment"),
+    ];
+    (headers, file(&request, logo.media_type, &logo.content)).into_response()
+}
+
+async fn unknown_page(State(api): State<Arc<Api>>) -> Response {
+    layout::bare_problem(&Problem::not_found("page"), &api.brand())
 }
 
 /// A function that builds a page, or handles a form.
@@ -183,7 +222,7 @@ fn route(method: MethodFilter, handler: impl PageHandler) -> MethodRouter<Arc<Pa
                 Err(problem) if problem.status() == StatusCode::UNAUTHORIZED => {
                     return to_sign_in(&parts);
                 }
-                Err(problem) => return layout::bare_problem(&problem),
+                Err(problem) => return layout::bare_problem(&problem, &state.api.brand()),
             };
             // A nested router sees only the rest of the path.
             let rest = parts.uri.path().trim_start_matches("/console");
@@ -192,10 +231,27 @@ fn route(method: MethodFilter, handler: impl PageHandler) -> MethodRouter<Arc<Pa
             {
                 return Redirect::to(&link(Some(actor_tenant), "")).into_response();
             }
-            let reply = handler(Arc::clone(&visit)).await;
-            layout::respond(&visit, section, reply)
+            let (reply, display_name) =
+                tokio::join!(handler(Arc::clone(&visit)), display_name(&visit));
+            let brand = if visit.is_operator() {
+                Arc::new(Brand::default())
+            } else {
+                state.api.brand()
+            };
+            let frame = Frame {
+                section,
+                display_name: display_name.as_deref(),
+                brand: &brand,
+            };
+            layout::respond(&visit, &frame, reply)
         },
     )
+}
+
+/// Returns the display name of the tenant in the URL. The page itself reports any problem with reading the tenant.
+async fn display_name(visit: &Visit) -> Option<String> {
+    visit.tenant.as_ref()?;
+    visit.get::<Tenant>("").await.ok()?.display_name
 }
 
 async fn start_visit(state: &PageState, request: &mut Parts, body: Body) -> Result<Visit> {

@@ -6,3 +6,4 @@ pub(crate) mod form;
 pub(crate) mod format;
 pub(crate) mod layout;
 pub(crate) mod payload;
+pub(crate) mod wording;

@@ -27,7 +27,8 @@ fn next_page(fields: &Result<Fields>) -> &str {
     next.filter(is_own).unwrap_or("/console")
 }
 
-fn form(next: &str, result: &Result<()>) -> Response {
+fn form(api: &Api, next: &str, result: &Result<()>) -> Response {
+    let brand = api.brand();
     let body = html! {
         @if let Err(problem) = result { (problem) }
         form.stack method="post" action="/console/sign-in" {
@@ -35,15 +36,15 @@ fn form(next: &str, result: &Result<()>) -> Response {
             label { span { "Token" } input #token type="password" name="token" required autofocus autocomplete="current-password"; }
             button.button.primary { "Sign in" }
         }
-        p.muted { "Use a token of the management API. " code { "hookgate init" } " writes the first one to " code { "admin.key" } "." }
+        @if brand.name.is_none() { p.muted { "Use a token of the management API. " code { "hookgate init" } " writes the first one to " code { "admin.key" } "." } }
         p.muted { "If a link from another site has brought you here before, open the portal there again." }
     };
-    layout::bare(&Page::new("Sign in", body).with_status_of(result))
+    layout::bare(&Page::new("Sign in", body).with_status_of(result), &brand)
 }
 
-pub(crate) async fn show(request: Request) -> Response {
+pub(crate) async fn show(State(api): State<Arc<Api>>, request: Request) -> Response {
     let (parts, body) = request.into_parts();
-    form(next_page(&Fields::read(&parts, body).await), &Ok(()))
+    form(&api, next_page(&Fields::read(&parts, body).await), &Ok(()))
 }
 
 fn enter(session: &Session, headers: &HeaderMap, page: &str) -> Response {
@@ -77,12 +78,12 @@ pub(crate) async fn submit(
     };
     match session.await {
         Ok(session) => enter(&session, &parts.headers, next_page(&fields)),
-        Err(problem) => form(next_page(&fields), &Err(problem)),
+        Err(problem) => form(&api, next_page(&fields), &Err(problem)),
     }
 }
 
 /// Asks for a click, so that a program that previews or scans the link does not use it up.
-fn link_form(tenant: &str, code: Option<&str>, result: &Result<()>) -> Response {
+fn link_form(api: &Api, tenant: &str, code: Option<&str>, result: &Result<()>) -> Response {
     let body = html! {
         @if let Err(problem) = result { (problem) }
         @if result.is_ok() || code.is_some() {
@@ -94,11 +95,14 @@ fn link_form(tenant: &str, code: Option<&str>, result: &Result<()>) -> Response 
             }
         }
     };
-    layout::bare(&Page::new("Webhook portal", body).with_status_of(result))
+    layout::bare(
+        &Page::new("Webhook portal", body).with_status_of(result),
+        &api.brand(),
+    )
 }
 
-pub(crate) async fn show_link(Path(tenant): Path<String>) -> Response {
-    link_form(&tenant, None, &Ok(()))
+pub(crate) async fn show_link(State(api): State<Arc<Api>>, Path(tenant): Path<String>) -> Response {
+    link_form(&api, &tenant, None, &Ok(()))
 }
 
 pub(crate) async fn open_link(
@@ -109,7 +113,7 @@ pub(crate) async fn open_link(
     let (parts, body) = request.into_parts();
     let fields = match Fields::read(&parts, body).await {
         Ok(fields) => fields,
-        Err(problem) => return layout::bare_problem(&problem),
+        Err(problem) => return layout::bare_problem(&problem, &api.brand()),
     };
     let code = fields.get("code");
     match api
@@ -120,6 +124,7 @@ pub(crate) async fn open_link(
     {
         Ok(session) => enter(&session, &parts.headers, &link(Some(&tenant), "")),
         Err(problem) if problem.status() == StatusCode::UNAUTHORIZED => link_form(
+            &api,
             &tenant,
             None,
             &Err(Problem {
@@ -128,21 +133,21 @@ pub(crate) async fn open_link(
             }),
         ),
         // The link is still unused, so the visitor can try again.
-        Err(problem) => link_form(&tenant, code, &Err(problem)),
+        Err(problem) => link_form(&api, &tenant, code, &Err(problem)),
     }
 }
 
 pub(crate) async fn sign_out(State(api): State<Arc<Api>>, request: Request) -> Response {
     let (parts, body) = request.into_parts();
     if let Err(problem) = Fields::read(&parts, body).await {
-        return layout::bare_problem(&problem);
+        return layout::bare_problem(&problem, &api.brand());
     }
     let session = session::session_of(&parts.headers).unwrap_or_default();
     let response = match api.sign_in().end(session).await {
         Ok(()) => Redirect::to("/console/sign-in").into_response(),
         Err(problem) => {
             let hint = "this browser is signed out, but a copy of its cookie would work until the session expires";
-            layout::bare_problem(&Problem::from(problem).with_hint(hint))
+            layout::bare_problem(&Problem::from(problem).with_hint(hint), &api.brand())
         }
     };
     ([(header::SET_COOKIE, session::expired_cookie())], response).into_response()

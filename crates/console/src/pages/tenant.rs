@@ -1,25 +1,30 @@
-//! Adds a tenant, sets its limits, and pauses, disables, resumes or deletes it.
+//! Adds a tenant, sets its display name, and pauses, disables, resumes or deletes it.
 
 use std::sync::Arc;
 
 use axum::http::{Method, StatusCode};
-use hookgate_control::{Finding, ManagedBy, Tenant};
+use hookgate_control::{ManagedBy, Tenant};
 use maud::{Markup, html};
-use serde::Deserialize;
 use serde::de::IgnoredAny;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::{editor, tenant_queue};
 use crate::client::{ApiCall, Problem, Result};
-use crate::form::{self, Input, InputKind, Section};
+use crate::form::{Input, InputKind, Section};
 use crate::view::components::{action_button, badge, confirmation, notice};
 use crate::view::form::Form;
 use crate::view::layout::{Page, Reply};
 use crate::visit::{Visit, link};
 
+fn display_name_input() -> Input {
+    Input::new(&["display_name"], "Display name", InputKind::Text)
+        .example("Acme Corp")
+        .help("The console and the portal show it. It may be any text of at most 100 characters.")
+}
+
 fn new_page(visit: &Visit, problem: Option<&Problem>) -> Result<Reply> {
     visit.require(visit.is_admin())?;
-    let mut inputs = vec![Input::object_name().example("acme")];
+    let mut inputs = vec![Input::object_name().example("acme"), display_name_input()];
     if problem.is_some_and(|problem| problem.status() == StatusCode::CONFLICT) {
         let inherit = Input::new(
             &["inherit"],
@@ -45,51 +50,50 @@ pub(crate) async fn show_new(visit: Arc<Visit>) -> Result<Reply> {
     new_page(&visit, None)
 }
 
+/// Points to the display name if the name is not valid. The API and the editor each check a part of the rule.
+fn explain_name(problem: Problem) -> Problem {
+    if problem.detail.ends_with("is not a valid name") || problem.detail.starts_with("use at most")
+    {
+        let message = "use at most 63 letters, digits and hyphens, and do not start with a hyphen";
+        return Problem::new(StatusCode::UNPROCESSABLE_ENTITY, message)
+            .with_hint("put any other text, such as the company's name, in `display_name`")
+            .at("name");
+    }
+    problem
+}
+
 pub(crate) async fn create(visit: Arc<Visit>) -> Result<Reply> {
-    let settings = json!({ "inherit": visit.fields.get("inherit").is_some() });
+    let settings = json!({ "inherit": visit.fields.get("inherit").is_some(), "display_name": visit.fields.get("display_name") });
     match editor::create::<IgnoredAny>(&visit, "/tenants", "", &settings).await {
         Ok((name, _)) => Ok(Reply::Redirect(link(Some(&name), ""))),
-        Err(problem) => new_page(&visit, Some(&problem)),
+        Err(problem) => new_page(&visit, Some(&explain_name(problem))),
     }
 }
 
-#[derive(Deserialize)]
-struct TenantLimits {
-    settings: Value,
-    warnings: Vec<Finding>,
-}
-
-fn limit_sections() -> [Section; 1] {
-    let text = |key, label, example| Input::new(&[key], label, InputKind::Text).example(example);
-    [Section::open([
-text("history_retention", "History retention", "7days").help("Older events are removed from the history for good. Leave it empty for the default."),
-text("max_stored", "Maximum stored size", "1GiB").help("New events get 429 once the waiting and parked ones take this much. Leave it empty for the default."),
-])]
-}
-
-async fn limits_form(visit: &Visit, problem: Option<&Problem>) -> Result<Markup> {
-    let (limits, etag): (TenantLimits, _) =
-        visit.send(ApiCall::new(Method::GET, "/limits")).await?;
-    let sections = limit_sections();
+fn name_form(visit: &Visit, tenant: &Tenant, etag: &str, problem: Option<&Problem>) -> Markup {
+    let sections = [Section::open([display_name_input()])];
     let form = Form {
-        settings: &limits.settings,
-        hidden: vec![("action", "limits"), ("etag", etag.as_str())],
+        settings: &json!({ "display_name": tenant.display_name }),
+        // A form that is shown again keeps the tag of the tenant that the visitor first saw.
+        hidden: vec![
+            ("action", "rename"),
+            ("etag", visit.fields.get("etag").unwrap_or(etag)),
+        ],
         ..Form::new(
             &sections,
-            "Save the limits",
+            "Save",
             problem.map(|problem| (&visit.fields, problem)),
         )
     };
-    Ok(html! { (form) })
+    html! { (form) }
 }
 
-async fn save_limits(visit: &Visit) -> Result<Reply> {
-    let limits: TenantLimits = visit.get("/limits").await?;
-    let settings = form::apply(&limit_sections(), &limits.settings, &visit.fields)?;
-    let call = ApiCall::new(Method::PUT, "/limits").with_json(&settings);
+async fn rename(visit: &Visit) -> Result<Reply> {
+    let display_name = visit.fields.get("display_name").unwrap_or_default();
+    let call = ApiCall::new(Method::PUT, "").with_json(&json!({ "display_name": display_name }));
     let etag = visit.fields.get("etag").unwrap_or("*");
-    match editor::change::<TenantLimits>(visit, call, "tenant", etag).await {
-        Ok(saved) => editor::saved(visit.link("/settings"), &saved.warnings),
+    match editor::change::<IgnoredAny>(visit, call, "tenant", etag).await {
+        Ok(_) => Ok(Reply::Redirect(visit.link("/settings"))),
         Err(problem) => settings_page(visit, Some(&problem)).await,
     }
 }
@@ -115,22 +119,14 @@ async fn settings_page(visit: &Visit, problem: Option<&Problem>) -> Result<Reply
     };
     let is_editable = tenant.managed_by == ManagedBy::Api && !tenant.state.is_deleted();
     // A tenant whose settings cannot be decrypted must still be deletable here.
-    let limits = if is_editable {
-        limits_form(visit, problem)
-            .await
-            .unwrap_or_else(|problem| html! { (problem) })
-    } else {
-        Markup::default()
-    };
-    // The limits show any problem with reading the tenant.
     let queue = tenant_queue::card(visit, is_editable)
         .await
-        .unwrap_or_default();
+        .unwrap_or_else(|problem| html! { @if is_editable { (problem) } });
     let body = html! {
         @if tenant.managed_by == ManagedBy::File { (notice("warn", "the configuration file defines this tenant", Some("change it there"))) }
         section.card { h2 { "State" } (badge(state)) " " (meaning) }
         (queue)
-        (limits)
+        @if is_editable { (name_form(visit, &tenant, &etag, problem)) }
     };
     let delete = html! {
         form.stack method="post" action=(url) {
@@ -155,7 +151,7 @@ async fn settings_page(visit: &Visit, problem: Option<&Problem>) -> Result<Reply
 
 pub(crate) async fn change(visit: Arc<Visit>) -> Result<Reply> {
     let call = match visit.fields.get("action") {
-        Some("limits") => return save_limits(&visit).await,
+        Some("rename") => return rename(&visit).await,
         Some("queue") => return tenant_queue::change(&visit).await,
         Some("delete") if visit.fields.get("name") == visit.tenant.as_deref() => {
             ApiCall::new(Method::DELETE, "")

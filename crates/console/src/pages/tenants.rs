@@ -48,6 +48,7 @@ pub(crate) async fn list(visit: Arc<Visit>) -> Result<Reply> {
         @for tenant in &tenants.items {
             tr {
                 td { a href=(link(Some(&tenant.name), "")) { (tenant.name) } }
+                td.clip data-label="Display name" { @if let Some(name) = &tenant.display_name { bdi { (name) } } }
                 td data-label="State" { (badge(tenant.state.name())) }
                 td data-label="Defined in" { @if tenant.managed_by == ManagedBy::File { "The configuration file" } @else { "The API" } }
                 td data-label="Last change" { @if tenant.updated_at.is_some() { (ago(tenant.updated_at, visit.now)) } }
@@ -58,7 +59,7 @@ pub(crate) async fn list(visit: Arc<Visit>) -> Result<Reply> {
         form.filters role="search" { (field(&visit, "name", "Name starts with", "")) div.actions { button.button.primary { "Search" } } }
         div.card.flush {
             @if !tenants.items.is_empty() {
-                (table(&["Name", "State", "Defined in", "Last change"], rows))
+                (table(&["Name", "Display name", "State", "Defined in", "Last change"], rows))
             } @else if prefix.is_empty() {
                 (empty("There are no tenants yet", "A tenant is a customer or a team, with its own sources, destinations and events. Add one to begin."))
             } @else {

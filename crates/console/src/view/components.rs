@@ -1,10 +1,12 @@
 //! Small pieces of markup that several pages use.
 
-use hookgate_control::Gap;
+use hookgate_control::{Finding, Gap};
 use maud::{Markup, Render, html};
 
-use super::format::{sentence, time};
+use super::format::time;
+use super::wording::Wording;
 use crate::client::Problem;
+use crate::form::Section;
 use crate::visit::{Visit, with_query};
 
 /// Shows a state, in a colour that depends on its name.
@@ -24,17 +26,36 @@ pub(crate) fn badge(state: &str) -> Markup {
 
 /// Shows a message. `tone` is `good`, `warn` or `bad`.
 pub(crate) fn notice(tone: &str, message: &str, hint: Option<&str>) -> Markup {
+    worded_notice(tone, Wording::default(), message, hint)
+}
+
+/// Shows an error or a warning of the API, with the label of its field. `sections` are those of its form, if there is one.
+pub(super) fn field_notice(tone: &str, finding: &Finding, sections: &[Section]) -> Markup {
+    let wording = Wording {
+        sections,
+        field: &finding.field,
+    };
+    worded_notice(tone, wording, &finding.message, finding.hint.as_deref())
+}
+
+fn worded_notice(tone: &str, wording: Wording<'_>, message: &str, hint: Option<&str>) -> Markup {
+    let label = wording.field_label();
     html! {
         div class={ "notice " (tone) } role="status" {
-            strong { (sentence(message)) }
-            @if let Some(hint) = hint { " " (sentence(hint)) }
+            @if !label.is_empty() { (label) ": " }
+            strong { (wording.show(message)) }
+            @if let Some(hint) = hint { " " (wording.show(hint)) }
         }
     }
 }
 
 impl Render for Problem {
     fn render(&self) -> Markup {
-        notice("bad", &self.detail, self.hint.as_deref())
+        match self.errors.first() {
+            // The detail is then this error, after the API's name for its field.
+            Some(first) if self.detail.ends_with(&first.message) => field_notice("bad", first, &[]),
+            _ => notice("bad", &self.detail, self.hint.as_deref()),
+        }
     }
 }
 
@@ -111,4 +132,15 @@ pub(crate) fn action_button(
 /// Hides the button of a destructive action behind a question.
 pub(crate) fn confirmation(label: &str, question: &str, button: impl Render) -> Markup {
     html! { details.confirm name="confirm" { summary.button { (label) "…" } div.popover { p { (question) } (button) } } }
+}
+
+/// Shows a secret that no later page has, with a button that copies it.
+pub(crate) fn one_time_secret(title: &str, secret: &str, notes: impl Render) -> Markup {
+    html! {
+        section.card {
+            h2 { (title) }
+            div.row { code #secret .selectable { (secret) } button.button type="button" data-copy="secret" { "Copy" } }
+            p { strong { "Copy it now, because it is never shown again." } " " (notes) }
+        }
+    }
 }

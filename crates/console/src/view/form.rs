@@ -4,8 +4,8 @@ use hookgate_control::Finding;
 use maud::{Markup, Render, html};
 use serde_json::Value;
 
-use super::components::notice;
-use super::format::sentence;
+use super::components::{field_notice, notice};
+use super::wording::Wording;
 use crate::client::Problem;
 use crate::fields::Fields;
 use crate::form::{Input, InputKind, SecretInput, Section};
@@ -25,6 +25,7 @@ pub(crate) struct Form<'a> {
 /// One input with its state.
 struct Control<'a> {
     input: &'a Input,
+    sections: &'a [Section],
     id: String,
     values: Vec<String>,
     stored: &'a Value,
@@ -95,11 +96,15 @@ impl Control<'_> {
             self.input.kind,
             InputKind::Secret(_) | InputKind::SecretHeaders
         );
+        let wording = Wording {
+            sections: self.sections,
+            field: &self.input.name(),
+        };
         html! {
             div id={ (self.id) "-notes" } {
-                @for error in &self.errors { p.error { (sentence(&error.message)) @if let Some(hint) = &error.hint { " " (sentence(hint)) } } }
+                @for error in &self.errors { p.error { (wording.show(&error.message)) @if let Some(hint) = &error.hint { " " (wording.show(hint)) } } }
                 @if is_secret && self.is_set() && self.submitted.is_some() { p.error { "Enter this secret again." } }
-                @if !self.input.help.is_empty() { p { (sentence(&self.input.help)) } }
+                @if !self.input.help.is_empty() { p { (wording.show(&self.input.help)) } }
             }
         }
     }
@@ -135,7 +140,7 @@ impl Render for Control<'_> {
                     div { label for=(self.id) { (input.label) } @if !input.is_required { span.muted { " optional" } } }
                     @match kind {
                         InputKind::Select(values) => select id=(self.id) name=(name) aria-describedby={ (self.id) "-notes" } {
-                            option value="" { "Default" }
+                            @if !input.is_required { option value="" { "Default" } }
                             @for value in *values { option selected[self.values.iter().any(|chosen| chosen.trim().eq_ignore_ascii_case(value))] { (value) } }
                         },
                         InputKind::File => input id=(self.id) type="file" name=(name) required aria-describedby={ (self.id) "-notes" };,
@@ -182,6 +187,7 @@ impl<'a> Form<'a> {
         let errors = problem.into_iter().flat_map(|problem| &problem.errors);
         Control {
             input,
+            sections: self.sections,
             id,
             values: match submitted {
                 Some(fields) => fields.all(&input.name()).map(str::to_owned).collect(),
@@ -200,26 +206,25 @@ impl<'a> Form<'a> {
 
     /// Shows the problems that have no input.
     fn summary(&self, problem: &Problem) -> Markup {
+        let whole = Finding {
+            field: String::new(),
+            message: problem.detail.clone(),
+            hint: problem.hint.clone(),
+        };
         html! {
             @if problem.errors.is_empty() {
-                (problem)
+                (field_notice("bad", &whole, self.sections))
             } @else if problem.errors.iter().any(|error| self.input_of(error).is_some()) {
                 (notice("bad", "nothing was saved", Some("correct the marked fields")))
             }
-            @for error in problem.errors.iter().filter(|error| self.input_of(error).is_none()) { (finding("bad", error)) }
+            @for error in problem.errors.iter().filter(|error| self.input_of(error).is_none()) { (field_notice("bad", error, self.sections)) }
         }
     }
 }
 
-/// Shows an error or a warning of the API, with the name of its field.
+/// Shows an error or a warning of the API outside a form, with the label of its field.
 pub(crate) fn finding(tone: &str, finding: &Finding) -> Markup {
-    html! {
-        div class={ "notice " (tone) } role="status" {
-            @if !finding.field.is_empty() { code { (finding.field) } " " }
-            strong { (sentence(&finding.message)) }
-            @if let Some(hint) = &finding.hint { " " (sentence(hint)) }
-        }
-    }
+    field_notice(tone, finding, &[])
 }
 
 impl Render for Form<'_> {

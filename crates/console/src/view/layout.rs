@@ -2,6 +2,7 @@
 
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse as _, Redirect, Response};
+use hookgate_control::Brand;
 use maud::{DOCTYPE, Markup, Render, html};
 
 use crate::client::{Problem, Result};
@@ -15,10 +16,12 @@ enum Shown {
     ForAllTenants,
     /// For one tenant, and only to an admin.
     ToAdmin,
+    /// To admins and viewers.
+    ToOperators,
 }
 
 /// The path and the label of each section.
-const SECTIONS: [(&str, &str, Shown); 11] = [
+const SECTIONS: [(&str, &str, Shown); 15] = [
     ("", "Overview", Shown::Always),
     ("events", "Events", Shown::Always),
     ("rejections", "Rejections", Shown::Always),
@@ -27,10 +30,26 @@ const SECTIONS: [(&str, &str, Shown); 11] = [
     ("routes", "Routes", Shown::ForOneTenant),
     ("parked", "Parked keys", Shown::Always),
     ("replays", "Replays", Shown::ForOneTenant),
+    ("limits", "Limits", Shown::ForOneTenant),
+    ("portal-links", "Portal links", Shown::ToAdmin),
     ("settings", "Settings", Shown::ToAdmin),
     ("tenants", "Tenants", Shown::ForAllTenants),
     ("plugins", "Plugins", Shown::ForAllTenants),
+    ("tokens", "Tokens", Shown::ToOperators),
+    ("audit", "Audit log", Shown::ToOperators),
 ];
+
+/// The URL of the image of `api.portal_logo`.
+pub(crate) const LOGO: &str = "/console/assets/logo";
+
+/// The parts of the frame that differ between pages.
+pub(crate) struct Frame<'a> {
+    /// The first segment of the path after the tenant.
+    pub section: &'a str,
+    /// The display name of the tenant in the URL.
+    pub display_name: Option<&'a str>,
+    pub brand: &'a Brand,
+}
 
 pub(crate) struct Page {
     pub title: String,
@@ -91,15 +110,29 @@ impl From<Page> for Result<Reply> {
     }
 }
 
-fn document(status: StatusCode, title: &str, body: impl Render) -> Response {
+fn brand_name(brand: &Brand) -> &str {
+    brand.name.as_deref().unwrap_or("Hookgate")
+}
+
+/// Hookgate's logo is not shown beside another name.
+fn logo_url(brand: &Brand) -> Option<&'static str> {
+    match (&brand.logo, &brand.name) {
+        (Some(_), _) => Some(LOGO),
+        (None, Some(_)) => None,
+        (None, None) => Some("/console/assets/icon.svg"),
+    }
+}
+
+fn document(status: StatusCode, title: &str, brand: &Brand, body: impl Render) -> Response {
     let markup = html! {
         (DOCTYPE)
         html lang="en" {
             head {
                 meta charset="utf-8";
                 meta name="viewport" content="width=device-width, initial-scale=1";
-                title { (title) " · Hookgate" }
-                link rel="icon" href="/console/assets/icon.svg";
+                title { (title) " · " (brand_name(brand)) }
+                // Without this element, browsers would request `/favicon.ico`.
+                link rel="icon" href=(logo_url(brand).unwrap_or("/console/assets/blank.svg"));
                 link rel="stylesheet" href="/console/assets/console.css";
                 script defer src="/console/assets/console.js" {}
             }
@@ -114,38 +147,40 @@ fn document(status: StatusCode, title: &str, body: impl Render) -> Response {
         .into_response()
 }
 
-fn brand() -> Markup {
-    html! { a.brand href="/console" { img src="/console/assets/icon.svg" alt="" width="22" height="22"; "Hookgate" } }
+fn home_link(brand: &Brand) -> Markup {
+    html! { a.brand href="/console" { @if let Some(url) = logo_url(brand) { img src=(url) alt="" height="22"; } bdi { (brand_name(brand)) } } }
 }
 
 /// Responds with a page that needs no session.
-pub(crate) fn bare(page: &Page) -> Response {
-    let body = html! { body.bare { main.card { (brand()) h1 { (page.title) } (page.body) } } };
-    document(page.status, &page.title, body)
+pub(crate) fn bare(page: &Page, brand: &Brand) -> Response {
+    let body =
+        html! { body.bare { main.card { (home_link(brand)) h1 { (page.title) } (page.body) } } };
+    document(page.status, &page.title, brand, body)
 }
 
-pub(crate) fn bare_problem(problem: &Problem) -> Response {
-    bare(&Page::from_problem(problem))
+pub(crate) fn bare_problem(problem: &Problem, brand: &Brand) -> Response {
+    bare(&Page::from_problem(problem), brand)
 }
 
-fn sidebar(visit: &Visit, section: &str) -> Markup {
+fn sidebar(visit: &Visit, frame: &Frame<'_>) -> Markup {
     // A tenant's token always gets its own links, also on the error page for another tenant's URL.
     let tenant = visit.actor().tenant.as_deref().or(visit.tenant.as_deref());
-    let section = match section.strip_prefix("new-") {
+    let section = match frame.section.strip_prefix("new-") {
         Some(noun) => format!("{noun}s"),
-        None => section.replace("deliveries", "events"),
+        None => frame.section.replace("deliveries", "events"),
     };
     let is_shown = |shown| match shown {
         Shown::Always => true,
         Shown::ForOneTenant => tenant.is_some(),
         Shown::ForAllTenants => tenant.is_none(),
         Shown::ToAdmin => tenant.is_some() && visit.is_admin(),
+        Shown::ToOperators => visit.is_operator(),
     };
     html! {
         header.sidebar {
-            (brand())
+            (home_link(frame.brand))
             div.scope {
-                strong { (tenant.unwrap_or("All tenants")) }
+                strong title=[tenant] { bdi { (frame.display_name.or(tenant).unwrap_or("All tenants")) } }
                 @if visit.is_operator() && tenant.is_some() { a href="/console/tenants" { "Switch" } }
             }
             nav aria-label="Sections" {
@@ -161,8 +196,7 @@ fn sidebar(visit: &Visit, section: &str) -> Markup {
     }
 }
 
-/// `section` is the first segment of the path after the tenant.
-pub(crate) fn respond(visit: &Visit, section: &str, reply: Result<Reply>) -> Response {
+pub(crate) fn respond(visit: &Visit, frame: &Frame<'_>, reply: Result<Reply>) -> Response {
     let page = match reply {
         Ok(Reply::Page(page)) => page,
         Ok(Reply::Redirect(url)) => return Redirect::to(&url).into_response(),
@@ -179,7 +213,7 @@ pub(crate) fn respond(visit: &Visit, section: &str, reply: Result<Reply>) -> Res
     let body = html! {
         body {
             a.skip href="#content" { "Skip to the content" }
-            (sidebar(visit, section))
+            (sidebar(visit, frame))
             main #content {
                 div.title { h1 { (page.title) } div.actions { (page.actions) } }
                 div #stale .notice.warn role="status" hidden { "This page cannot be updated now. It keeps trying." }
@@ -187,5 +221,5 @@ pub(crate) fn respond(visit: &Visit, section: &str, reply: Result<Reply>) -> Res
             }
         }
     };
-    document(page.status, &page.title, body)
+    document(page.status, &page.title, frame.brand, body)
 }

@@ -1,0 +1,92 @@
+//! Creates a link to a tenant's portal, and ends the tenant's links and sessions.
+
+use std::sync::Arc;
+
+use axum::http::Method;
+use hookgate_control::Timestamp;
+use maud::{Markup, html};
+use serde::Deserialize;
+use serde::de::IgnoredAny;
+use serde_json::json;
+
+use crate::client::{ApiCall, Problem, Result};
+use crate::form::{self, Input, InputKind, Section};
+use crate::view::components::{action_button, confirmation, notice, one_time_secret};
+use crate::view::form::Form;
+use crate::view::format::time;
+use crate::view::layout::{Page, Reply};
+use crate::visit::Visit;
+
+#[derive(Deserialize)]
+struct PortalLink {
+    url: String,
+    expires_at: Timestamp,
+}
+
+fn sections() -> [Section; 1] {
+    [Section::open([
+        Input::new(&["user"], "User", InputKind::Text)
+            .help("The person who will open the link, for the audit log."),
+        Input::new(&["expires_in"], "Must be opened within", InputKind::Text)
+            .example("5m")
+            .help("The default is 5 minutes, and the maximum 24 hours."),
+        Input::new(&["session_duration"], "Session lasts", InputKind::Text)
+            .example("1h")
+            .help("The default is 1 hour, and the maximum 24 hours."),
+    ])]
+}
+
+/// `result` describes the action that has just succeeded, if any.
+fn page(visit: &Visit, result: &Markup, problem: Option<&Problem>) -> Result<Reply> {
+    let sections = sections();
+    let form = Form::new(
+        &sections,
+        "Create a link",
+        problem.map(|problem| (&visit.fields, problem)),
+    );
+    let body = html! {
+        div.introduction { p { "A link opens this tenant's portal once, where its user manages the tenant's sources, destinations, routes and events." } }
+        (result)
+        (form)
+    };
+    let end = confirmation(
+        "End all sessions",
+        "This signs out all of the tenant's users, and its unused links stop working. Its tokens stay valid.",
+        action_button(
+            &visit.link("/portal-links"),
+            "end",
+            "End the sessions",
+            "danger",
+            &[],
+        ),
+    );
+    Page::new("Portal links", body)
+        .with_actions(end)
+        .with_problem(problem)
+        .into()
+}
+
+pub(crate) async fn show(visit: Arc<Visit>) -> Result<Reply> {
+    visit.require(visit.is_admin())?;
+    visit.get::<IgnoredAny>("").await?;
+    page(&visit, &Markup::default(), None)
+}
+
+pub(crate) async fn change(visit: Arc<Visit>) -> Result<Reply> {
+    visit.require(visit.is_admin())?;
+    if visit.fields.get("action") == Some("end") {
+        visit
+            .send::<IgnoredAny>(ApiCall::new(Method::DELETE, "/sessions"))
+            .await?;
+        let ended = notice("good", "the tenant's links and sessions have ended", None);
+        return page(&visit, &ended, None);
+    }
+    let settings = form::apply(&sections(), &json!({}), &visit.fields)?;
+    match visit.post::<PortalLink>("/portal-links", &settings).await {
+        Ok(link) => {
+            let notes = html! { "It must be opened by " (time(link.expires_at)) " UTC. Opening it in this browser would replace your own session." };
+            page(&visit, &one_time_secret("New link", &link.url, notes), None)
+        }
+        Err(problem) => page(&visit, &Markup::default(), Some(&problem)),
+    }
+}

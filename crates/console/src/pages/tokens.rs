@@ -1,0 +1,167 @@
+//! Lists, creates and revokes the tokens of the API: all of them, or those of one tenant.
+
+use std::sync::Arc;
+
+use axum::http::Method;
+use hookgate_control::{Finding, Role, Timestamp};
+use maud::{Markup, html};
+use serde::Deserialize;
+use serde::de::IgnoredAny;
+use serde_json::json;
+
+use super::{page_of, setup};
+use crate::client::{ApiCall, Problem, Result};
+use crate::form::{self, Input, InputKind, Section};
+use crate::model::List;
+use crate::view::components::{
+    action_button, badge, confirmation, empty, one_time_secret, pager, table,
+};
+use crate::view::form::{Form, finding};
+use crate::view::format::time;
+use crate::view::layout::{Page, Reply};
+use crate::view::wording::with_labels;
+use crate::visit::{Visit, link, segment};
+
+#[derive(Deserialize)]
+struct Token {
+    id: String,
+    name: String,
+    role: Role,
+    tenant: Option<String>,
+    created_at: Timestamp,
+    expires_at: Option<Timestamp>,
+}
+
+#[derive(Deserialize)]
+struct NewToken {
+    secret: String,
+    token: Token,
+    #[serde(default)]
+    warnings: Vec<Finding>,
+}
+
+fn row(visit: &Visit, token: &Token) -> Markup {
+    let question = if token.id == visit.actor().id {
+        "You have signed in with this token, so revoking it also ends your session."
+    } else {
+        "The token stops working at once, and so do its sessions and portal links."
+    };
+    let revoke = action_button(
+        &visit.link("/tokens"),
+        "revoke",
+        "Revoke the token",
+        "danger",
+        &[("id", &token.id)],
+    );
+    html! {
+        tr {
+            td.clip { bdi { (token.name) } p.muted.mono { (token.id) } }
+            td data-label="Role" { (token.role.name()) }
+            td data-label="Tenant" { @if let Some(tenant) = &token.tenant { a href=(link(Some(tenant), "")) { (tenant) } } @else { span.muted { "All" } } }
+            td data-label="Created" { (time(token.created_at)) }
+            td data-label="Expires" {
+                @if let Some(end) = token.expires_at { (time(end)) @if end.0 <= visit.now { " " (badge("expired")) } } @else { span.muted { "Never" } }
+            }
+            @if visit.is_admin() { td { (confirmation("Revoke", question, revoke)) } }
+        }
+    }
+}
+
+pub(crate) async fn list(visit: Arc<Visit>) -> Result<Reply> {
+    visit.require(visit.is_operator())?;
+    let filter = Vec::from_iter(visit.tenant.as_deref().map(|tenant| ("tenant", tenant)));
+    let tokens: List<Token> = visit
+        .client
+        .get(&page_of(&visit, "/tokens", &filter))
+        .await?;
+    let mut headings = vec!["Name", "Role", "Tenant", "Created (UTC)", "Expires (UTC)"];
+    headings.extend(visit.is_admin().then_some("Action"));
+    let body = html! {
+        div.card.flush {
+            @if tokens.items.is_empty() {
+                (empty("There are no tokens yet", "A token lets a person or a program use the console and the API."))
+            } @else {
+                (table(&headings, html! { @for token in &tokens.items { (row(&visit, token)) } }))
+            }
+        }
+        (pager(&visit, "/tokens", &[], tokens.next.as_deref()))
+        @if visit.tenant.is_none() { p.muted { "The admin token of the configuration file is not listed, and is revoked by changing that file." } }
+    };
+    Page::new("Tokens", body)
+        .with_actions(setup::add_button(&visit, "token", visit.is_admin()))
+        .into()
+}
+
+pub(crate) async fn revoke(visit: Arc<Visit>) -> Result<Reply> {
+    let id = visit
+        .fields
+        .get("id")
+        .ok_or_else(|| Problem::not_found("token"))?;
+    let call = ApiCall::new(Method::DELETE, &format!("/tokens/{}", segment(id)));
+    visit.client.send::<IgnoredAny>(call).await?;
+    Ok(Reply::Redirect(visit.link("/tokens")))
+}
+
+/// On a tenant's page, the role and the tenant are given.
+fn sections(visit: &Visit) -> [Section; 1] {
+    let name = Input::new(&["name"], "Name", InputKind::Text)
+        .help("The audit log shows it beside each change.");
+    let mut inputs = vec![name.required(true)];
+    if visit.tenant.is_none() {
+        inputs.extend([
+            Input::new(&["role"], "Role", InputKind::Select(&["viewer", "tenant", "admin"]))
+                .help("A viewer reads everything except secrets, a tenant token manages one tenant, and an admin may do anything.")
+                .required(true),
+            Input::new(&["tenant"], "Tenant", InputKind::Text).help("The tenant's name, only for the role `tenant`."),
+        ]);
+    }
+    inputs.push(
+        Input::new(&["expires_in"], "Expires in", InputKind::Text)
+            .example("90days")
+            .help("If this is empty, the token is valid until it is revoked."),
+    );
+    [Section::open(inputs)]
+}
+
+fn new_page(visit: &Visit, problem: Option<&Problem>) -> Result<Reply> {
+    visit.require(visit.is_admin())?;
+    let sections = sections(visit);
+    let form = Form {
+        back_url: Some(visit.link("/tokens")),
+        ..Form::new(
+            &sections,
+            "Add the token",
+            problem.map(|problem| (&visit.fields, problem)),
+        )
+    };
+    let body = html! {
+        @if visit.tenant.is_some() { div.introduction { p { "The token can manage only this tenant." } } }
+        (form)
+    };
+    Page::new("Add a token", body).with_problem(problem).into()
+}
+
+pub(crate) async fn show_new(visit: Arc<Visit>) -> Result<Reply> {
+    new_page(&visit, None)
+}
+
+pub(crate) async fn create(visit: Arc<Visit>) -> Result<Reply> {
+    let sections = sections(&visit);
+    let given = json!({ "role": "tenant", "tenant": visit.tenant });
+    let settings = form::apply(&sections, &given, &visit.fields)?;
+    let call = ApiCall::new(Method::POST, "/tokens").with_json(&settings);
+    let new = match visit.client.send::<NewToken>(call).await {
+        Ok((new, _)) => new,
+        Err(problem) => return new_page(&visit, Some(&problem)),
+    };
+    let notes = html! {
+        "It has the role " (new.token.role.name()) ", and "
+        @if let Some(end) = new.token.expires_at { "expires at " (time(end)) " UTC." } @else { "does not expire." }
+    };
+    let body = html! {
+        @for warning in &with_labels(&sections, &new.warnings) { (finding("warn", warning)) }
+        (one_time_secret(&new.token.name, &new.secret, notes))
+        a.button.primary href=(visit.link("/tokens")) { "Continue" }
+    };
+    Page::new("New token", body).into()
+}
