@@ -40,5 +40,7 @@ scenario('no page has a serious accessibility violation, in either theme or on a
   for (const path of ['/new-tenant', '/tenants/new', '/plugins', '/plugins/shop', ...forms.map((path) => `/tenants/acme${path}`)]) await check(path);
   const ofTenant = ['/sources', '/sources/orders', '/routes', '/settings', '/destinations/app', '/parked/key?key=acme.orders.cus_refund', '/replays', '/replays/new', `/replays/${replay.id}`];
   for (const path of ['', '/tenants', '/events?since=2020-01-01T00:00', '/rejections', '/destinations', '/parked', `/deliveries/${delivery}`, `/tenants/${tenant}/deliveries/${delivery}/preview`]) await check(path);
+  await sample.api('POST', 'tokens', { name: 'support', role: 'viewer' });
+  for (const path of ['/tokens', '/new-token', '/audit', '/tenants/acme/limits', '/tenants/acme/portal-links']) await check(path);
   for (const path of ofTenant) await check(`/tenants/acme${path}`);
 });

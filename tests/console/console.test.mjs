@@ -216,5 +216,5 @@ scenario('pages say that the history is down', { statuses: [503] }, async ({ sam
 
 scenario('pages say how to turn the history on', { sections: '', statuses: [409] }, async ({ signInAs, finds }) => {
   await signInAs();
-  for (const path of ['', '/events']) await finds(path, 'Add a [history] section');
+  for (const path of ['', '/events']) await finds(path, 'Ask an operator to turn the history on');
 });

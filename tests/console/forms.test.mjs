@@ -75,7 +75,7 @@ scenario('a form keeps the other settings, and does not overwrite a concurrent c
   for (let attempt = 0; attempt < 2; attempt++) await Promise.all([page.waitForEvent('load'), save('Somebody else has changed')]);
   assert.equal((await settings()).max_per_second, 7);
 
-  for (const [kind, name, message] of [['destination', 'app', 'The route `all` uses'], ['route', 'all', 'no routes yet'], ['destination', 'app', 'no destinations'], ['source', 'orders', 'no sources yet']]) {
+  for (const [kind, name, message] of [['destination', 'app', 'The route all uses'], ['route', 'all', 'no routes yet'], ['destination', 'app', 'no destinations'], ['source', 'orders', 'no sources yet']]) {
     await open(`/tenants/acme/${kind}s/${name}/edit`);
     await page.getByText('Delete…').click();
     await press(`Delete the ${kind}`);
@@ -96,12 +96,12 @@ scenario('a route change that leaves events waiting shows a warning', {}, async 
   await edit('acme');
   await fill('Source', 'other');
   await press('Save');
-  await sees(/will be parked: .* for `acme\/app`/);
+  await sees(/will be parked: .* for acme\/app/);
 
   await edit('globex');
   await page.getByText('Delete…').click();
   await press('Delete the route');
-  await sees(/will be parked: .* for `globex\/app`/);
+  await sees(/will be parked: .* for globex\/app/);
 });
 
 scenario('a route takes several types, and its form decides what becomes of the others', {}, async ({ sample, page, signInAs, open, sees, fill, press }) => {

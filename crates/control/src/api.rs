@@ -52,6 +52,7 @@ use crate::error::ControlError;
 use crate::follower::Follower;
 use crate::host::Host;
 use crate::metrics::ControlMetrics;
+use crate::model::brand::Brand;
 use crate::problem::ApiError;
 
 /// The body of a response.
@@ -162,6 +163,11 @@ impl Api {
     /// Returns the URL at which browsers reach the console.
     pub fn console_url(&self) -> String {
         self.state.control.host.console_url()
+    }
+
+    /// Returns the name and the logo of the portal.
+    pub fn brand(&self) -> Arc<Brand> {
+        Arc::clone(&self.state.control.host.settings().brand)
     }
 
     /// Returns the operations that identify the console's visitors.

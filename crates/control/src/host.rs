@@ -22,6 +22,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use crate::keys::{Keyring, TokenDigest};
+use crate::model::brand::Brand;
 use crate::model::document::{SkippedObjects, TenantConfig, TenantDocument};
 use crate::model::state::TenantState;
 
@@ -41,6 +42,8 @@ pub struct ControlSettings {
     pub allows_destinations: bool,
     /// The settings of `[api.sso]`.
     pub single_sign_on: Option<SingleSignOn>,
+    /// The name and the logo of the portal.
+    pub brand: Arc<Brand>,
     /// How long audit records are kept.
     pub audit_retention: Duration,
 }

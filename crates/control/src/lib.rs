@@ -66,6 +66,7 @@ pub use host::{
 pub use identity::{ExpectedStore, ReplacementStore};
 pub use keys::{EncryptionKey, Keyring, TokenDigest};
 pub use metrics::ControlMetrics;
+pub use model::brand::{Brand, Logo};
 pub use model::document::{SkippedObjects, TenantConfig, TenantDocument};
 pub use model::state::TenantState;
 pub use operations::activity::{Activity, ActivityCounts, Health, LatestResults};

@@ -15,6 +15,7 @@ use crate::model::TenantObject;
 use crate::view::components::{action_button, confirmation};
 use crate::view::form::{Form, finding};
 use crate::view::layout::{Page, Reply};
+use crate::view::wording::with_labels;
 use crate::visit::{Visit, segment};
 
 /// The form of one kind of object.
@@ -311,7 +312,8 @@ pub(crate) async fn submit<F: ObjectForm>(visit: Arc<Visit>) -> Result<Reply> {
     match save::<F>(&visit, &draft).await {
         Ok(mut object) => {
             remove_unused_warning(&mut object.warnings);
-            saved(page_url::<F>(&visit, &object.name), &object.warnings)
+            let warnings = with_labels(&draft.sections, &object.warnings);
+            saved(page_url::<F>(&visit, &object.name), &warnings)
         }
         Err(problem) => page::<F>(&visit, draft, Some(&problem), None),
     }

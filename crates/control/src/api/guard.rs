@@ -148,7 +148,14 @@ pub(super) async fn guard(
             .iter()
             .all(|(key, name)| key == "destination" || is_name(name))
     });
-    let names = names.ok_or_else(|| ApiError::new(StatusCode::BAD_REQUEST, BAD_NAME))?;
+    let names = names.ok_or_else(|| {
+        let advice = if route.as_str().ends_with("/{tenant}") {
+            "; put any other text in `display_name`"
+        } else {
+            ""
+        };
+        ApiError::new(StatusCode::BAD_REQUEST, format!("{BAD_NAME}{advice}"))
+    })?;
     let tenant = names
         .iter()
         .find_map(|(key, name)| (key == "tenant").then_some(name));

@@ -26,10 +26,14 @@ pub(super) fn with_referenced(
     let secrets = settings
         .reloadable_secrets()
         .filter_map(|secret| Some(secret.path()?.to_owned()));
+    let logo = settings
+        .api
+        .as_ref()
+        .and_then(|api| api.portal_logo.clone());
     let plugins = plugin_files(&settings.plugin_directory.path);
     files
         .with(plugins, before, |path| file::read(path).ok())
-        .with(secrets, before, read_regular)
+        .with(secrets.chain(logo), before, read_regular)
 }
 
 fn is_plugin(path: &Path) -> bool {

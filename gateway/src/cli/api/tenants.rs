@@ -34,6 +34,17 @@ pub enum TenantsCommand {
         /// Take over the events, history and tokens of the tenant that the configuration file had under this name
         #[arg(long)]
         inherit: bool,
+        /// The name that the console and the portal show, such as "Acme Corp"
+        #[arg(long, value_name = "TEXT")]
+        display_name: Option<String>,
+    },
+    /// Change a tenant's display name
+    Update {
+        #[command(flatten)]
+        named: NamedTenant,
+        /// The name that the console and the portal show. An empty one removes it
+        #[arg(long, value_name = "TEXT")]
+        display_name: String,
     },
     /// Keep accepting a tenant's events, but stop delivering them
     Pause(NamedTenant),
@@ -71,9 +82,9 @@ pub enum TenantsCommand {
     Apply(apply::ApplyArgs),
 }
 
-fn set_state(
+fn change(
     named: &NamedTenant,
-    state: &str,
+    settings: &Value,
     out: &mut dyn Write,
 ) -> Result<(), AdminClientError> {
     let client = named.api.connect()?;
@@ -82,9 +93,21 @@ fn set_state(
     client.get(&path)?;
     let exists = (header::IF_MATCH, HeaderValue::from_static("*"));
     let body = client
-        .send(Method::PUT, &path, Some(exists), &json!({ "state": state }))?
+        .send(Method::PUT, &path, Some(exists), settings)?
         .body;
     client.print(&body, out, |out| print_state(&body, out))
+}
+
+/// Omits the fields that are not set, because a gateway of an earlier release rejects them.
+fn new_settings(inherit: bool, display_name: Option<&str>) -> Value {
+    let mut settings = json!({});
+    if inherit {
+        settings["inherit"] = true.into();
+    }
+    if let Some(display_name) = display_name {
+        settings["display_name"] = display_name.into();
+    }
+    settings
 }
 
 fn print_state(tenant: &Value, out: &mut dyn Write) -> std::io::Result<()> {
@@ -138,6 +161,7 @@ impl ApiCommand for TenantsCommand {
                     ("STATE", "/state"),
                     ("MANAGED BY", "/managed_by"),
                     ("UPDATED", "/updated_at"),
+                    ("DISPLAY NAME", "/display_name"),
                 ];
                 client.print(&body, out, |out| print::list(&body, "tenant", columns, out))
             }
@@ -146,20 +170,23 @@ impl ApiCommand for TenantsCommand {
                 let body = client.get(&path)?;
                 client.print(&body, out, |out| print::fields("", &body, out))
             }
-            Self::Create { named, inherit } => {
+            Self::Create {
+                named,
+                inherit,
+                display_name,
+            } => {
                 let (client, path) = locate(named)?;
-                // A gateway of an earlier release rejects the field.
-                let settings = if *inherit {
-                    json!({ "inherit": true })
-                } else {
-                    json!({})
-                };
+                let settings = new_settings(*inherit, display_name.as_deref());
                 let body = create(&client, &path, &settings)?;
                 client.print(&body, out, |out| print_state(&body, out))
             }
-            Self::Pause(named) => set_state(named, "paused", out),
-            Self::Disable(named) => set_state(named, "disabled", out),
-            Self::Resume(named) => set_state(named, "active", out),
+            Self::Update {
+                named,
+                display_name,
+            } => change(named, &json!({ "display_name": display_name }), out),
+            Self::Pause(named) => change(named, &json!({ "state": "paused" }), out),
+            Self::Disable(named) => change(named, &json!({ "state": "disabled" }), out),
+            Self::Resume(named) => change(named, &json!({ "state": "active" }), out),
             Self::Delete { named, .. } => {
                 let (client, path) = locate(named)?;
                 let body = client.call(Method::DELETE, &path, &Value::Null)?;

@@ -67,6 +67,9 @@ async fn commands_onboard_change_and_delete_a_tenant() {
         json!({ "rate": "600/m" })
     );
     assert_eq!(site.json("tenants list").await["items"][0]["name"], "acme");
+    site.run("tenants update acme --display-name Acme&Co", 0)
+        .await;
+    assert_contains(&site.run("tenants list", 0).await, "Acme&Co");
     for (secret, id) in [(SECRET, "a1"), ("the next secret of the provider", "a2")] {
         assert_eq!(status(&gateway, "acme/orders", secret, id).await, 202);
     }

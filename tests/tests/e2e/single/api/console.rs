@@ -54,6 +54,11 @@ async fn visitors_are_limited_to_their_role() {
 }
 
 #[tokio::test]
+async fn tokens_limits_and_links_are_managed() {
+    run_in_browser("administration", &[]).await;
+}
+
+#[tokio::test]
 async fn pages_are_accessible() {
     run_in_browser("accessibility", &[]).await;
 }
