@@ -171,7 +171,7 @@ def a_key_is_parked():
     assert key in subprocess.check_output(["bash", "-ec", book.functions + released], text=True)
     assert "422 Unprocessable" in book.type('show --key "$KEY"\n', KEY=key)
     shop.answer = lambda event: 422 if event["id"] == "ann-3" else 204
-    book.type("replay", code=1, KEY=key)
+    book.type("parked retry", code=1, KEY=key)
     shop.expect("ann", ann[:3])
     book.type("skipped.json", KEY=key)
     assert "ann-3" in Path("skipped.json").read_text()
@@ -232,7 +232,7 @@ def the_dead_letter_queue_fills():
     until_parked(2)
     assert dead_letters() == 0
     assert "it came by the dead-letter queue" in book.type("parked show")
-    book.type("replay", KEY="acme.orders.fay")
+    book.type("parked retry", KEY="acme.orders.fay")
     shop.expect("fay", fay)
     return "a dead letter is parked, and replayed before the next event of its key"
 
@@ -241,7 +241,7 @@ def replaying_a_week():
     shop.answer = lambda event: 400
     sent = {f"week{number}": orders(f"week{number}", 5) for number in range(20)}
     until_parked(100)
-    assert "100 events" in book.type("--since 7d --dry-run")
+    assert "100 events" in book.type("--dry-run")
     shop.repair()
     book.type("--key", KEY="acme.orders.week0")
     assert [customer for customer in sent if shop.ids(customer)] == ["week0"]
@@ -255,7 +255,7 @@ def replaying_a_week():
 
     shop.answer = hold
     replay = book.start("a week of refusals")
-    assert "replaying 95 events of 19 keys\n" in replay.stderr and is_called.wait(60)
+    assert "retrying 95 events of 19 keys\n" in replay.stderr and is_called.wait(60)
     book.type("parked stop")
     may_answer.set()
     assert "0 of 19 keys unparked" in replay.communicate(timeout=60)[0]
@@ -284,7 +284,7 @@ def suspected_loss():
     assert re.search(r"\bann\b.*\bskip\b.*\bann-3\b", book.type("parked audit"), re.S)
     shop.repair()
     book.title = "A key is parked"
-    book.type("replay", KEY="acme.orders.ivy")
+    book.type("parked retry", KEY="acme.orders.ivy")
     shop.expect("ivy", ivy)
     assert deliver("gus", "gus-0", kind="noise") == 202
 
@@ -382,7 +382,7 @@ def a_large_event_is_parked():
     for key in objects("large/"):
         s3.delete_object(Bucket=bucket, Key=key)
     shop.answer = lambda event: 204 if event["note"] == note else 422
-    book.type("replay", KEY="acme.orders.kim")
+    book.type("parked retry", KEY="acme.orders.kim")
     shop.expect("kim", ["kim-0", "kim-1"])
     shop.repair()
     until("the kept copy is deleted", lambda: not objects("kept/"))

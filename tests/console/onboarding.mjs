@@ -45,10 +45,18 @@ export async function onboard({ sample, page, context, signInAs, sees, follow, f
   // The page updates itself.
   assert.equal(await push(url, NEW_SECRET), 401);
   await sees('no signature matches');
-  assert.equal(await push(url, SECRET), 202);
+  await page.getByText('Send a test event…').click();
+  await press(/^Send$/);
   await sees(/^delivered$/);
   const { 'webhook-id': id, 'webhook-timestamp': time, 'webhook-signature': signature } = sample.latestHeaders;
   assert.equal(signature, `v1,${createHmac('sha256', key).update(`${id}.${time}.${sample.accepted[0].replace('/app ', '')}`).digest('base64')}`);
+
+  const sourcePage = page.url();
+  await follow('Rejections');
+  await follow(/no signature matches/);
+  await sees('x-github-event');
+  await sees('SHA-256 of the body');
+  await page.goto(sourcePage);
 
   for (const [overlap, status] of [['1h', 202], ['0s', 401]]) {
     await follow('Rotate…');

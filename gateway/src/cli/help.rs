@@ -61,6 +61,8 @@ Exit codes:
 pub(super) const STATUS: &str = "\
 Examples:
   hookgate status
+  hookgate status --fleet
+  hookgate status --api https://hookgate.example.com --token file:api.key --tenant acme
   hookgate status --admin 127.0.0.1:9090 --json
 
 Exit codes:
@@ -84,8 +86,8 @@ pub(super) const PARKED: &str = "\
 Examples:
   hookgate parked list
   hookgate parked show --key acme.orders.ann
-  hookgate parked retry --source acme/orders --since 7d
-  hookgate parked retry --all
+  hookgate parked retry --source acme/orders --since 7d --wait
+  hookgate parked retry --all --api https://hookgate.example.com --token file:api.key
   hookgate parked stop --all
   hookgate parked skip --key acme.orders.ann --reason 'test order'
   hookgate parked drop --key acme.orders.ann --dry-run
@@ -278,7 +280,7 @@ Exit codes:
 pub(super) const HISTORY: &str = "\
 Examples:
   hookgate history search --tenant acme --state parked
-  hookgate history show evt_123
+  hookgate history show evt_123 --api https://hookgate.example.com --token file:api.key
   hookgate history replay --source acme/stripe --since 1d
 
 Exit codes:
@@ -345,7 +347,7 @@ Exit codes:
 pub(super) const HISTORY_ERASE: &str = "\
 Examples:
   hookgate history erase evt_123 --source acme/stripe
-  hookgate history erase --tenant acme --all
+  hookgate history erase --tenant acme --all --dry-run
 
 Exit codes:
   0   success
@@ -448,6 +450,7 @@ Examples:
   hookgate send acme/orders
   hookgate send acme/orders --id evt_1 --count 2
   hookgate send acme/orders --to https://hooks.example.com --body order.json
+  hookgate send shop/github --api https://hookgate.example.com --token file:shop.key
 
 Exit codes:
   0  every response had a 2xx status

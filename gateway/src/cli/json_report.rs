@@ -48,8 +48,10 @@ mod tests {
     use crate::cli::Cli;
 
     /// The commands that report nothing, each with its actual job.
-    const WITHOUT_JSON: [(&str, &str); 8] = [
+    const WITHOUT_JSON: [(&str, &str); 10] = [
         ("completions", "prints a shell script"),
+        ("destinations statements", "prints SQL"),
+        ("history export", "always writes JSON"),
         ("init", "writes files, with instructions for a person"),
         ("man", "prints manual pages"),
         ("plugin export", "writes files"),

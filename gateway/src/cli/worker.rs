@@ -46,7 +46,7 @@ pub struct ParkingLocation {
 /// The subcommands of `destinations`.
 #[derive(Debug, Subcommand)]
 pub enum DestinationsCommand {
-    /// List the running worker's destinations and their states: active, rate-limited, circuit-open or paused
+    /// List the destinations of the running worker, or with --api of the fleet, and their states: active, rate-limited, circuit-open or paused
     List {
         /// List this tenant's destinations and their URLs through the management API instead
         #[arg(value_parser = api::name)]

@@ -178,7 +178,7 @@ pub(crate) async fn show(visit: Arc<Visit>) -> Result<Reply> {
             div {
                 @match (stored, event) {
                     (Some(stored), _) => (request(stored)),
-                    (None, Some(_)) => div.card.flush { (empty("The payload is not stored", "This source has store_bodies = false, so the event cannot be replayed.")) },
+                    (None, Some(_)) => div.card.flush { (empty("The payload is not stored", "This source does not store bodies, so the event cannot be replayed.")) },
                     (None, None) => div.card.flush { (empty("No event is stored", "This delivery was rejected, or repeated an event that the history no longer has.")) },
                 }
             }

@@ -254,7 +254,7 @@ impl<L: WorkerLocator> ParkedCommand<L> {
                     None => paced.change.command(CommandKind::Retry, paced.rate, None)?,
                 };
                 if *wait {
-                    return replay::retry_and_wait(&paced.change, command, out, err);
+                    return replay::retry_and_wait(&paced.change, command, "retrying", out, err);
                 }
                 (&paced.change.common, command)
             }

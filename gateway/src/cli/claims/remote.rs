@@ -55,7 +55,7 @@ pub(super) fn find(
                 api,
                 &format!("{}/{}/{id}", named.tenant(), named.source()),
                 forgets,
-            )?
+            )?;
         }
         ids => return Err(ClaimsError::Ambiguous(ids.to_vec())),
     }

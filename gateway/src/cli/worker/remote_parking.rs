@@ -20,6 +20,8 @@ const MAX_ITEMS: usize = 100;
 
 type Result<T> = std::result::Result<T, AdminClientError>;
 
+type Parameters = Vec<(&'static str, Option<String>)>;
+
 pub(super) struct ApiParking(pub ApiClient);
 
 pub(super) fn command_error(error: AdminClientError) -> CommandError {
@@ -90,7 +92,7 @@ impl ApiParking {
         &self,
         command: &Command,
         destination: Option<&str>,
-    ) -> Result<(String, Vec<(&'static str, Option<String>)>)> {
+    ) -> Result<(String, Parameters)> {
         let mut source = command.which.source.as_deref();
         let mut tenant = self.0.own_tenant()?;
         if let Some((named, name)) = source

@@ -47,9 +47,9 @@ pub async fn show(
     show_command(directory, "parked list").await?;
     check_parking(report, directory, &shop, &accepted_events).await?;
 
-    print_line("\nFixing the shop so that it accepts such totals, and replaying the parked orders");
+    print_line("\nFixing the shop so that it accepts such totals, and retrying the parked orders");
     shop.recover();
-    show_command(directory, &format!("parked replay --key {key}")).await?;
+    show_command(directory, &format!("parked retry --key {key} --wait")).await?;
     report.check(
         "no events remain parked",
         parked(directory).await?.is_empty(),

@@ -13,6 +13,7 @@ mod permissions;
 mod plugins;
 mod queues;
 mod rates;
+mod remote_commands;
 mod route_preview;
 mod schema;
 mod search;

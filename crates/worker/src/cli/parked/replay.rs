@@ -65,10 +65,11 @@ impl<L: WorkerLocator> ReplayCommand<L> {
     /// Runs the command.
     pub fn run(&self, out: &mut dyn Write, err: &mut dyn Write) -> Result<(), CommandError> {
         let (_, command) = self.paced.command(CommandKind::Replay, None)?;
-        retry_and_wait(&self.paced.change, command, out, err)
+        retry_and_wait(&self.paced.change, command, "replaying", out, err)
     }
 }
 
+/// `verb` starts the first line of progress.
 pub(super) fn retry_and_wait<L: WorkerLocator>(
     ChangeArgs {
         which: selection,
@@ -76,6 +77,7 @@ pub(super) fn retry_and_wait<L: WorkerLocator>(
         ..
     }: &ChangeArgs<L>,
     mut command: Command,
+    verb: &str,
     out: &mut dyn Write,
     err: &mut dyn Write,
 ) -> Result<(), CommandError> {
@@ -91,7 +93,7 @@ pub(super) fn retry_and_wait<L: WorkerLocator>(
             .await?
             .report;
         let failed = if report.changed {
-            watch(&store, selected, &report, err).await?
+            watch(&store, selected, &report, verb, err).await?
         } else {
             Vec::new()
         };
@@ -127,6 +129,7 @@ async fn watch(
     store: &ParkingAccess,
     (command, destination): (&Command, Option<&str>),
     report: &Report,
+    verb: &str,
     err: &mut dyn Write,
 ) -> Result<Vec<Row>, CommandError> {
     let mut remaining: BTreeMap<_, _> = report
@@ -144,7 +147,7 @@ async fn watch(
     let mut reported = amount(&remaining);
     let mut reported_at = Instant::now();
     let mut moved_at = Instant::now();
-    let _ = writeln!(err, "retrying {reported}");
+    let _ = writeln!(err, "{verb} {reported}");
     let mut list = Command::default();
     let mut failed = Vec::new();
     list.which.key.clone_from(&command.which.key);
