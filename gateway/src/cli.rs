@@ -145,7 +145,7 @@ pub enum Command {
     #[command(after_help = help::SEND)]
     Send(send::SendCommand),
     /// Print the events that a local or remote gateway accepts, and post copies to your application
-    #[command(after_help = help::LISTEN)]
+    #[command(alias = "forward", after_help = help::LISTEN)]
     Listen(listen::ListenCommand),
     /// Run a proxy in front of a gateway and save each raw delivery as a file for `record send` and `plugin test`
     #[command(after_help = help::RECORD)]
@@ -157,7 +157,7 @@ pub enum Command {
     #[command(after_help = help::PROVIDERS)]
     Providers(providers::ProvidersCommand),
     /// Build, inspect, test and upload plugins
-    #[command(subcommand, after_help = help::PLUGIN)]
+    #[command(subcommand, alias = "plugins", after_help = help::PLUGIN)]
     Plugin(plugin::AnyPluginCommand),
     /// Print a shell completion script
     #[command(after_help = help::COMPLETIONS)]

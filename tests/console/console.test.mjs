@@ -40,10 +40,8 @@ scenario("one search leads from an application's webhook-id to its event", {}, a
 
   await fill('Find', logged);
   await press('Search');
-  await sees('There are no older ones');
-  assert.deepEqual(await page.locator('td[data-label="Id"]').allInnerTexts(), ['evt_wanted']);
-  await follow('order.paid');
-  await sees('Idempotency key');
+  await page.waitForURL('**/deliveries/*');
+  await sees('evt_wanted');
 });
 
 scenario('parked keys are retried by selection and all at once', {}, async ({ sample, page, signInAs, open, finds, sees, follow, press }) => {

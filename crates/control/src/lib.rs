@@ -79,6 +79,7 @@ pub use operations::plugins::Plugin;
 pub use operations::queue::{QueueMove, QueueSettings, TenantQueue};
 pub use operations::rejections::{RejectedDelivery, RejectedRequest};
 pub use operations::replays::{Replay, ReplayFailure, ReplayPreview};
+pub use operations::restrictions::keeps_origin;
 pub use operations::routing::{RoutingSettings, TenantRouting};
 pub use operations::search::TextScan;
 pub use operations::sessions::Session;

@@ -14,7 +14,7 @@ pub(crate) mod plugins;
 pub(crate) mod queue;
 pub(crate) mod rejections;
 pub(crate) mod replays;
-mod restrictions;
+pub(crate) mod restrictions;
 pub(crate) mod routing;
 pub(crate) mod scope;
 pub(crate) mod search;

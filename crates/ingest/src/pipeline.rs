@@ -52,13 +52,14 @@ use hookgate_backend::Backend;
 use hookgate_backend::delivery::{Delivery, MAX_MESSAGE};
 use hookgate_backend::queue::Browse;
 use hookgate_payloads::PayloadStore;
+use hookgate_plugin_host::SourceSetup;
 use hookgate_process::clock::SharedClock;
 use hookgate_telemetry::SharedTelemetry;
 use tokio::time::{Instant, timeout};
 
 use crate::outcome::Outcome;
 use crate::pressure::{self, Pressure};
-use crate::tenants::{ClaimOutage, Source, Tenants};
+use crate::tenants::{ClaimOutage, ReadySource, Source, Tenants};
 use acceptor::Acceptor;
 use event::PendingEvent;
 use identify::{AuthenticatedDelivery, Identifier};
@@ -198,28 +199,55 @@ impl<B: Backend> Gateway<B> {
         resource: DeliveryResource,
     ) -> Outcome {
         if !source.policy.spills {
-            return self.process(source, delivery, arrived, resource).await;
+            return self
+                .process(source, None, delivery, arrived, resource)
+                .await;
         }
         // A sender that has disconnected will not send the event again.
         let gateway = Arc::clone(self);
         let source = Arc::clone(source);
-        let outcome = self
-            .acceptor
-            .detached(async move { gateway.process(&source, delivery, arrived, resource).await });
+        let outcome = self.acceptor.detached(async move {
+            gateway
+                .process(&source, None, delivery, arrived, resource)
+                .await
+        });
         outcome.await.unwrap_or(Outcome::Unavailable)
     }
 
-    /// The steps of a delivery.
+    /// Like [`Self::deliver`], for a test event that only `setup` accepts. The future must not be dropped.
+    pub async fn deliver_test_event(
+        self: &Arc<Self>,
+        source: &Arc<Source>,
+        setup: Arc<SourceSetup>,
+        delivery: Arc<Delivery>,
+    ) -> Outcome {
+        let substitute = source
+            .state
+            .as_ref()
+            .ok()
+            .map(|ready| ready.with_setup(setup));
+        self.process(
+            source,
+            substitute.as_ref(),
+            delivery,
+            Instant::now(),
+            Arc::new(()),
+        )
+        .await
+    }
+
+    /// The steps of a delivery. `substitute` replaces the source's secrets.
     async fn process(
         self: &Arc<Self>,
         source: &Arc<Source>,
+        substitute: Option<&ReadySource>,
         delivery: Arc<Delivery>,
         arrived: Instant,
         resource: DeliveryResource,
     ) -> Outcome {
         // 1. Check that the source has its plugin and its secrets.
         let ready = match &source.state {
-            Ok(ready) => ready,
+            Ok(ready) => substitute.unwrap_or(ready),
             Err(unavailable) => {
                 return self.log.reject_temporarily(
                     source,

@@ -223,6 +223,17 @@ pub struct Source {
     pub tenant_version: AtomicU64,
 }
 
+impl Source {
+    /// Returns the maximum size of a body, given that of the server.
+    pub fn max_body(&self, default: usize) -> usize {
+        let own = self.policy.max_body.unwrap_or(default);
+        self.quota
+            .limits
+            .max_body
+            .map_or(own, |of_tenant| own.min(of_tenant))
+    }
+}
+
 /// The conditions that a sender must meet before its request's body is read.
 #[derive(Default)]
 pub struct SenderRules {
@@ -256,6 +267,24 @@ pub struct ReadySource {
     pub rejections: RejectionRate,
     /// A digest of the secrets' values. Without it, every reload builds the source again.
     pub secrets_digest: Option<[u8; 32]>,
+}
+
+impl ReadySource {
+    /// Returns a copy that authenticates with another setup, for one delivery that has no sender.
+    pub(crate) fn with_setup(&self, setup: Arc<SourceSetup>) -> Self {
+        Self {
+            plugin: Arc::clone(&self.plugin),
+            setup,
+            senders: SenderRules::default(),
+            signature_headers: self.signature_headers.clone(),
+            kept_signatures: self.kept_signatures.clone(),
+            identity: self.identity.clone(),
+            unguarded: Vec::new(),
+            long_until: AtomicU64::new(0),
+            rejections: RejectionRate::default(),
+            secrets_digest: None,
+        }
+    }
 }
 
 /// The rules for distinguishing a source's events from each other, derived from the provider's manifest and the

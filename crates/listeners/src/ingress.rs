@@ -247,12 +247,7 @@ impl<B: Backend> Ingress<B> {
             return Err(EarlyReject::method(&head.method));
         }
         let announced = body.size_hint().lower();
-        let max_body = source
-            .quota
-            .limits
-            .max_body
-            .unwrap_or(usize::MAX)
-            .min(source.policy.max_body.unwrap_or(self.limits.max_body));
+        let max_body = source.max_body(self.limits.max_body);
         if announced > max_body as u64 {
             return Err(EarlyReject::TooLarge {
                 size: announced,

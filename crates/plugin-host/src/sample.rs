@@ -5,6 +5,7 @@
 //! result. This module therefore contains no scheme-specific code, and it sends nothing. The request reveals only what
 //! a real request from the provider would: a signature, or the secret itself in a token scheme.
 
+mod test_event;
 mod trial;
 
 use std::collections::BTreeMap;
@@ -21,6 +22,7 @@ use crate::delivery::url::Url;
 use crate::delivery::{CarriedSecret, Delivery, Verdict, redact};
 use crate::encoding::Encoding;
 
+pub use self::test_event::sign_test_event;
 pub(super) use self::trial::run_trial;
 
 /// The values that are substituted into a sample.

@@ -43,6 +43,8 @@ pub(super) struct AdminClient {
     pub token: Option<AdminToken>,
 }
 
+pub(super) type Result<T, E = AdminClientError> = std::result::Result<T, E>;
+
 #[derive(Debug, thiserror::Error)]
 pub(super) enum AdminClientError {
     #[error("{0}")]

@@ -15,7 +15,7 @@ use uuid::Uuid;
 
 use super::admin_client::{AdminAddress, AdminClient, AdminClientError, exit_code, runtime};
 use super::cursor::QueueCursor;
-use super::{help, table};
+use super::{help, history, table};
 
 /// Number of events per request. This is the admin listener's maximum page size.
 const PAGE: usize = 500;
@@ -77,12 +77,18 @@ pub enum EventsCommand {
 /// Filter arguments. An event must match every argument that is given.
 #[derive(Debug, Default, clap::Args)]
 pub struct EventFilter {
-    /// Only events from this source
+    /// Only events of this tenant
+    #[arg(long, value_parser = history::name)]
+    tenant: Option<String>,
+    /// Only events from this source; the tenant may be omitted, and `*` matches any text
     #[arg(long, value_name = "TENANT/SOURCE")]
     source: Option<String>,
-    /// Only events of this type, as shown in the TYPE column
+    /// Only events of this type, as shown in the TYPE column; `*` matches any text
     #[arg(long = "type", value_name = "TYPE")]
     event_type: Option<String>,
+    /// Only events with this ordering key or message group
+    #[arg(long)]
+    key: Option<String>,
     /// Only the event with this id, as shown in the ID column
     #[arg(long, value_name = "ID")]
     id: Option<String>,
@@ -97,15 +103,19 @@ impl EventFilter {
     }
 
     fn is_empty(&self) -> bool {
-        self.source.is_none() && self.event_type.is_none() && self.id.is_none()
+        self.query().is_empty()
     }
 
     /// Formats the filter as query parameters, each preceded by `&`.
     pub(super) fn query(&self) -> String {
         // The message's source attribute starts with `/`, which the user may omit.
-        let source = self.source.as_deref();
-        let source = source.map(|source| format!("/{}", source.trim_start_matches('/')));
+        let source = self.source.as_deref().map(|source| {
+            let name = source.trim().trim_matches('/').to_ascii_lowercase();
+            format!("{}{name}", if name.contains('/') { "/" } else { "/*/" })
+        });
         let wanted = [
+            ("tenant", self.tenant.as_deref()),
+            ("key", self.key.as_deref()),
             ("source", source.as_deref()),
             ("type", self.event_type.as_deref()),
             ("id", self.id.as_deref()),

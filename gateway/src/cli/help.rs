@@ -105,6 +105,7 @@ pub(super) const TENANTS: &str = "\
 Examples:
   hookgate tenants list
   hookgate tenants create shop
+  hookgate tenants update shop --display-name 'The Shop'
   hookgate tenants show shop --json
   hookgate tenants limits shop rate=600/m max_body=256KiB
   hookgate tenants routing shop unmatched=skip

@@ -78,7 +78,8 @@ impl ListenCommand {
         let mut forwarder = EventForwarder::new(self, out, err)?;
         let config = self.admin.config().filter(|_| self.after.is_none());
         if let Some(config) = config.filter(|config| self.api.address.is_requested(config)) {
-            return HistoryFollower::new(self.api.connect(config)?, forwarder)?.follow();
+            return HistoryFollower::new(self.api.connect_unless_local(config)?, forwarder)?
+                .follow();
         }
         let from = self.admin.resolve()?;
         // With `--admin` no configuration is loaded, so the source's name cannot be validated.

@@ -2,8 +2,8 @@
 //! gateway.
 //!
 //! No signing code per scheme is needed, because the command signs whatever the plugin passes to the host for
-//! verification. The command reads the gateway's configuration and needs access to the source's secrets, unless the
-//! management API signs the sample. Like the gateway, it never prints them.
+//! verification. The command reads the gateway's configuration and needs access to the source's secrets, unless it
+//! asks the management API for a test event. Like the gateway, it never prints them.
 
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};

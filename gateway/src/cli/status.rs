@@ -50,7 +50,7 @@ pub(super) fn run(command: &StatusCommand, out: &mut dyn Write, err: &mut dyn Wr
             |config: &&Path| command.fleet || command.tenant.is_some() || api.is_requested(config);
         if let Some(config) = command.admin.config().filter(is_fleet) {
             let tenant = command.tenant.as_deref().map(str::to_ascii_lowercase);
-            let status = FleetStatus::read(&api.connect(config)?, tenant.as_deref())?;
+            let status = FleetStatus::read(&api.connect_unless_local(config)?, tenant.as_deref())?;
             return Ok(if command.json {
                 write_json(&status, out)
             } else {
@@ -76,11 +76,11 @@ pub(super) fn destinations(
     out: &mut dyn Write,
 ) -> Result<(), AdminClientError> {
     let list = if options.address.is_requested(config) {
-        let status = FleetStatus::read_destinations(&options.connect(config)?)?;
+        let status = FleetStatus::read_destinations(&options.connect_unless_local(config)?)?;
         if !options.is_json() {
             return Ok(status.print_all_destinations(out)?);
         }
-        serde_json::json!(status.destinations)
+        status.destinations_as_json()
     } else {
         let admin = AdminAddress::of_config(config).resolve_despite_errors()?;
         let report: StatusReport = runtime()?.block_on(admin.get("/status"))?;
@@ -89,9 +89,9 @@ pub(super) fn destinations(
                 "this process runs no worker\nhint: ask the management API with `--api`",
             )
         };
-        serde_json::json!(report.worker.ok_or_else(no_worker)?.destinations)
+        serde_json::json!({ "items": report.worker.ok_or_else(no_worker)?.destinations })
     };
-    Ok(write_json(&serde_json::json!({ "items": list }), out)?)
+    Ok(write_json(&list, out)?)
 }
 
 fn print(report: StatusReport, out: &mut dyn Write) -> io::Result<()> {

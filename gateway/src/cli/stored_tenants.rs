@@ -7,9 +7,7 @@ use hookgate_settings::LoadedConfig;
 use hookgate_settings::aws_environment::AwsEnvironment;
 use hookgate_settings::settings::SourceSettings;
 
-use super::admin_client::AdminClientError;
-
-type Result<T> = std::result::Result<T, AdminClientError>;
+use super::admin_client::{AdminClientError, Result};
 
 /// The control store, with its encryption keys.
 pub(super) struct StoredTenants {

@@ -21,7 +21,7 @@ use remote_parking::ApiParking;
 use super::admin_client::{self, running_config, running_history};
 use super::api::objects::{DESTINATIONS, ObjectCommand};
 use super::api::{self, ApiCommand as _, ApiOptions, OptionalApi};
-use super::{CONFIG, ConfigFile, FAILED, OK, status};
+use super::{CONFIG, ConfigFile, FAILED, OK, json_report, status};
 
 /// The subcommands of `parked`.
 #[derive(Debug, Subcommand)]
@@ -29,7 +29,7 @@ pub enum ParkedCommand {
     /// The subcommands that `hookgate-worker parked` has too
     #[command(flatten)]
     Shared(commands::ParkedCommand<ParkingLocation>),
-    /// The former name of `retry --wait`
+    /// The former name of `retry --wait`, whose --total-rate is --rate here
     #[command(hide = true)]
     Replay(commands::ReplayCommand<ParkingLocation>),
 }
@@ -298,7 +298,7 @@ pub(super) fn destinations(
     let NamedDestination { name, file } = named;
     if !api::destinations::is_requested(name, options, &file.config) {
         // A worker on this machine knows the API's destinations too, and needs no token of the API.
-        let result = match command {
+        let run = |out: &mut dyn Write| match command {
             DestinationsCommand::Test(_) => file
                 .plan()
                 .and_then(|plan| commands::test_destination(&plan, name, out)),
@@ -309,6 +309,10 @@ pub(super) fn destinations(
                 out,
             ),
         };
+        if options.is_json() {
+            return json_report::run(true, out, |out, _| exit_code(run(out), err));
+        }
+        let result = run(out);
         if result.is_ok() || !api::destinations::may_be_in_api(name, &file.config) {
             return exit_code(result, err);
         }

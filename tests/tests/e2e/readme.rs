@@ -173,7 +173,7 @@ impl Shell {
             if line.contains(" parked ") {
                 self.until_drained().await;
             }
-            if line.contains(" replay ") {
+            if line.contains(" retry ") || line.contains(" replay ") {
                 assert_eq!(self.application.calls(), 0);
                 self.application.recover();
             }

@@ -335,6 +335,7 @@ async fn rejections_survive_a_reload_and_missing_ones_are_reported() {
     .await;
     let newest = fixture.json(&["show", "--source", "acme/orders"]).await;
     assert_eq!(newest["delivery"], *id);
+    assert_eq!(fixture.json(&["show", "--source", "orders"]).await, newest);
     let other = "00000000-0000-7000-8000-000000000000";
     for (arguments, code, message) in [
         (
@@ -349,7 +350,7 @@ async fn rejections_survive_a_reload_and_missing_ones_are_reported() {
             "no record of a matching rejection",
         ),
         (
-            &["list", "--source", "orders"],
+            &["list", "--source", "acme/missing"],
             1,
             "write the source as TENANT/SOURCE",
         ),

@@ -125,12 +125,33 @@ fn results(visit: &Visit, events: &List<Event>, filter_fields: &[(&str, &str)]) 
     }
 }
 
+/// Returns the only result of a search for an idempotency key or a delivery's id, which no other event has.
+fn named_event<'a>(visit: &Visit, events: &'a List<Event>) -> Option<&'a Event> {
+    let id = visit
+        .fields
+        .get("q")
+        .filter(|_| visit.fields.get("live").is_none())?;
+    match &events.items[..] {
+        [only] if only.idempotency_key == id || only.delivery == id => Some(only),
+        _ => None,
+    }
+}
+
 pub(crate) async fn list(visit: Arc<Visit>) -> Result<Reply> {
     let mut filter_fields = visit.fields.select(&TEXT_FILTER);
     let can_replay = filter_fields.is_empty() && visit.tenant.is_some() && visit.can_act();
     filter_fields.extend(visit.fields.select(&FILTER));
     let is_live = visit.fields.get("live").is_some();
     let events: Result<List<Event>> = visit.get(&page_of(&visit, "/events", &filter_fields)).await;
+    if let Some(event) = events
+        .as_ref()
+        .ok()
+        .and_then(|events| named_event(&visit, events))
+    {
+        return Ok(Reply::Redirect(
+            visit.link(&format!("/deliveries/{}", event.delivery)),
+        ));
+    }
     let body = html! {
         (form(&visit))
         div data-refresh=[is_live.then_some(2)] {

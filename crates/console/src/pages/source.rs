@@ -19,7 +19,7 @@ use crate::view::format::time;
 use crate::view::layout::{Page, Reply};
 use crate::visit::{Visit, segment, with_query};
 
-const TEST_QUESTION: &str = "The provider's sample event is signed with this source's secret, and reaches the destinations like a real one.";
+const TEST_QUESTION: &str = "The provider's sample event reaches the destinations like a real one. This does not test the secret.";
 
 fn secret_state(values: &[Secret]) -> Markup {
     html! {

@@ -41,6 +41,8 @@ pub(super) fn routes() -> OpenApiRouter<Arc<ApiState>> {
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
 struct TimelineQuery {
+    /// Without a tenant in the path: the tenant's name. It need not exist any more.
+    tenant: Option<String>,
     /// The provider's id, the `ce-id`, or the id of one of the event's deliveries.
     id: String,
     /// The name of the source, or `TENANT/SOURCE`.
@@ -154,10 +156,15 @@ async fn get_any_timeline(all: Scoped, Path(delivery): Path<String>) -> ApiResul
 )]
 async fn list_timelines(
     tenant: Scoped,
-    QueryParameters(TimelineQuery { id, source }): QueryParameters<TimelineQuery>,
+    QueryParameters(TimelineQuery {
+        tenant: named,
+        id,
+        source,
+    }): QueryParameters<TimelineQuery>,
 ) -> ApiResult<Response> {
     check_terms([("id", &Some(id.clone())), ("source", &source)])?;
-    let list = tenant.history(move |store, scope| events::timelines(store, scope, &id, source));
+    let list =
+        tenant.history(move |store, scope| events::timelines(store, scope, &id, (named, source)));
     Ok(reply::json(StatusCode::OK, &list.await?))
 }
 

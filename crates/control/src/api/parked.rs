@@ -9,6 +9,7 @@ use axum::extract::FromRequestParts;
 use axum::http::StatusCode;
 use axum::http::request::Parts;
 use axum::response::Response;
+use hookgate_config::units::Period;
 use hookgate_schema::api::{NumberOrText, Timestamp};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -66,11 +67,11 @@ struct KeyFilter {
     #[schema(value_type = Option<Timestamp>)]
     #[param(value_type = Option<Timestamp>)]
     since: Option<SearchTime>,
-    /// The time before which the key was parked.
+    /// The time before which the key was parked. The same date as in `since` selects that whole day.
     #[schema(value_type = Option<Timestamp>)]
     #[param(value_type = Option<Timestamp>)]
     until: Option<SearchTime>,
-    /// The `ce-id` of one of the key's events. A list then has only that event, and `skip` removes it even if it has not failed.
+    /// The `ce-id` of one of the key's events. A list with `key` then has only that event, and `skip` removes it even if it has not failed.
     id: Option<String>,
 }
 
@@ -100,7 +101,14 @@ impl<S: Sync> FromRequestParts<S> for KeyQuery {
 impl KeyFilter {
     fn restrict_to(self, tenant: &Scoped, after: Option<String>) -> ApiResult<ParkedRequest> {
         let scope = &tenant.scope;
-        let time = |end: Option<SearchTime>| Some(end?.resolve(tenant.now())?.millis);
+        let [since, until] = [self.since, self.until].map(|end| end?.resolve(tenant.now()));
+        let Period { since, until } = Period::new(since, until);
+        if scope.is_restricted() && self.id.is_some() && self.key.is_none() {
+            return Err(ApiError::forbidden(
+                "id",
+                "a tenant token must also name the key",
+            ));
+        }
         check_terms([
             ("id", &self.id),
             ("key", &self.key),
@@ -119,8 +127,8 @@ impl KeyFilter {
             key: self.key,
             source: self.source,
             kind: self.kind,
-            since: time(self.since),
-            until: time(self.until),
+            since,
+            until,
             id: self.id,
             after: after
                 .map(|cursor| scope.decrypt_cursor(&cursor))
@@ -145,7 +153,7 @@ struct ParkedChange {
     #[schema(value_type = Option<NumberOrText>)]
     rate: Option<JobRate>,
     /// Like `rate`, for all keys of a retry together, per worker. The filter's `type`, `since` and `until` then match any
-    /// event of a key, by its arrival.
+    /// event of a key, by its arrival. A tenant token cannot set it, because all such retries share one schedule.
     #[schema(value_type = Option<NumberOrText>)]
     total_rate: Option<JobRate>,
     /// Whether `skip` removes all unsent items of a split event, instead of only the item that failed.
@@ -253,6 +261,12 @@ async fn change_parked_keys(
         return Err(ApiError::invalid(
             "total_rate",
             "this field applies only to a retry without `rate`",
+        ));
+    }
+    if change.total_rate.is_some() && tenant.scope.is_restricted() {
+        return Err(ApiError::forbidden(
+            "total_rate",
+            "only an admin token may set this field",
         ));
     }
     if change.filter.id.is_some() && change.action != ParkedAction::Skip {

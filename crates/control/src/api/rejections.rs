@@ -29,6 +29,8 @@ pub(super) fn routes() -> OpenApiRouter<Arc<ApiState>> {
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
 struct RejectionQuery {
+    /// Without a tenant in the path: the tenant's name. It need not exist any more.
+    tenant: Option<String>,
     /// The name of the source, or `TENANT/SOURCE`. `*` matches any text.
     source: Option<String>,
     /// The HTTP status of the response.
@@ -66,7 +68,7 @@ async fn list_rejections(
     let filter = RejectionFilter {
         delivery: delivery
             .map_err(|_| ApiError::invalid("delivery", "the value must be the id of a delivery"))?,
-        tenant: tenant.scope.only().map(str::to_owned),
+        tenant: tenant.scope.selected_tenant(query.tenant)?,
         source: query.source,
         status: query.status,
     };

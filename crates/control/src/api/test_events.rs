@@ -1,6 +1,6 @@
 //! The route that sends a test event to a source.
 //!
-//! The event is signed with the source's secret, so an application cannot distinguish it from a provider's. A tenant token
+//! The event counts as authentic, so an application may not distinguish it from a provider's. A tenant token
 //! may therefore send one only to a source whose secret it could also replace.
 
 use std::sync::Arc;
@@ -43,25 +43,11 @@ struct TestEventSettings {
     body_base64: Option<String>,
 }
 
-/// Returns whether a value could expand to the signature, which in some schemes is the secret itself.
-fn has_other_placeholder(value: &str) -> bool {
-    let is_allowed = |rest: &str| {
-        ["id}", "timestamp", "\""]
-            .iter()
-            .any(|start| rest.starts_with(start))
-    };
-    !value.split('{').skip(1).all(is_allowed)
-}
-
 fn header(text: &str) -> ApiResult<(String, String)> {
     match text.split_once(':') {
         None => Err(ApiError::invalid(
             "headers",
             "write each header as NAME: VALUE",
-        )),
-        Some(_) if has_other_placeholder(text) => Err(ApiError::invalid(
-            "headers",
-            "only `{id}` and `{timestamp}` can be substituted",
         )),
         Some((name, value)) => Ok((name.trim().to_owned(), value.trim().to_owned())),
     }
@@ -69,9 +55,6 @@ fn header(text: &str) -> ApiResult<(String, String)> {
 
 impl TestEventSettings {
     fn into_event(self, tenant: String, source: String) -> ApiResult<TestEvent> {
-        if self.id.as_ref().is_some_and(|id| id.contains(['{', '}'])) {
-            return Err(ApiError::invalid("id", "the value must have no braces"));
-        }
         let invalid = |message: &str| ApiError::invalid("body_base64", message);
         let body = match (self.body, self.body_base64) {
             (Some(_), Some(_)) => return Err(invalid("set either `body` or `body_base64`")),
@@ -95,7 +78,7 @@ impl TestEventSettings {
     }
 }
 
-/// Signs the sample event of a source's provider, and processes it as a delivery. It reaches the destinations like any other.
+/// Processes the sample event of a source's provider as an authentic delivery. It reaches the destinations like any other.
 #[utoipa::path(
     post, path = "/tenants/{tenant}/sources/{name}/test", tag = "sources", params(("tenant" = String, Path), ("name" = String, Path), DryRun),
     request_body = TestEventSettings,
@@ -128,28 +111,8 @@ async fn send_test_event(
             .await
             .map_err(|error| match error {
                 TestEventError::NotServed => ApiError::conflict(NOT_SERVED),
-                TestEventError::Unsigned(message) => ApiError::conflict(message),
+                TestEventError::Rejected(message) => ApiError::conflict(message),
             })
     });
     Ok(reply::json(StatusCode::OK, &delivery.await?))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn no_header_can_expand_to_the_signature() {
-        for value in [
-            "x: {signature}",
-            "x: a{signature:hex}",
-            "x: {{id}}",
-            "x: {sig{id}",
-        ] {
-            assert!(header(value).is_err(), "{value}");
-        }
-        for value in ["x: {id}.{timestamp:ms}", r#"x: {"a":{"b":"{id}"}}"#] {
-            assert!(header(value).is_ok(), "{value}");
-        }
-    }
 }

@@ -8,7 +8,7 @@ use utoipa::ToSchema;
 /// The program that receives deliveries. The caller has authorized each operation.
 #[async_trait]
 pub trait IngestHost {
-    /// Signs the sample of a source's plugin, and processes it as a delivery.
+    /// Processes the sample of a source's plugin as a delivery, without using the source's secrets.
     async fn send_test_event(&self, event: TestEvent) -> Result<TestDelivery, TestEventError>;
 
     /// Returns the key of the claim for `TENANT/SOURCE/ID`, or the text itself if it is a key.
@@ -38,8 +38,8 @@ pub struct TestEvent {
 pub enum TestEventError {
     /// This gateway does not have the source, or the source is unavailable.
     NotServed,
-    /// The sample cannot be signed. The message is for the client.
-    Unsigned(String),
+    /// The sample cannot be signed, or is too large. The message is for the client.
+    Rejected(String),
 }
 
 /// A test event's request, and the response that a provider would have received.

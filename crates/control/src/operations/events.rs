@@ -62,6 +62,8 @@ convert_states!(State => EventState, EventState => State);
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
 pub struct EventFilter {
+    /// Without a tenant in the path: the tenant's name. It need not exist any more.
+    tenant: Option<String>,
     /// The name of the source. `*` matches any text.
     source: Option<String>,
     /// The event type. `*` matches any text.
@@ -130,7 +132,7 @@ impl EventFilter {
             .destination
             .map(|name| scope.named_destination("destination", &name));
         Ok(Filter {
-            tenant: scope.only().map(str::to_owned),
+            tenant: scope.selected_tenant(self.tenant)?,
             source: self.source,
             kind: self.kind,
             id: self.id,
@@ -172,6 +174,7 @@ pub(super) fn whole_scope(scope: &TenantScope) -> Filter {
 impl From<Filter> for EventFilter {
     fn from(filter: Filter) -> Self {
         Self {
+            tenant: None,
             source: filter.source,
             kind: filter.kind,
             id: filter.id,
@@ -483,11 +486,12 @@ pub(crate) fn timelines(
     store: &mut HistoryStore,
     scope: &TenantScope,
     id: &str,
-    source: Option<String>,
+    (tenant, source): (Option<String>, Option<String>),
 ) -> ApiResult<TimelineList> {
     let within = Filter {
+        tenant: scope.selected_tenant(tenant)?,
         source,
-        ..whole_scope(scope)
+        ..Filter::default()
     };
     let (found, total) = store.timelines(id, &within, history::MAX_TIMELINES)?;
     let convert = |timeline| visible_timeline(timeline, scope);

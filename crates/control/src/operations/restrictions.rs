@@ -161,15 +161,7 @@ impl TenantObject for DestinationSettings {
     }
 
     fn keeps_origin_of(&self, before: &Self) -> bool {
-        let origin = |settings: &Self| {
-            let url = settings.url.as_deref()?.trim().parse::<Uri>().ok()?;
-            Some((url.scheme()?.clone(), url.authority()?.clone()))
-        };
-        let mut reverted = self.clone();
-        reverted.url.clone_from(&before.url);
-        origin(self).is_some()
-            && origin(self) == origin(before)
-            && reverted.addresses() == before.addresses()
+        keeps_origin(before, self)
     }
 
     /// A destination without a route gets one for all events.
@@ -260,6 +252,20 @@ impl TenantObject for RouteSettings {
     fn destinations(&self) -> &[String] {
         self.destinations()
     }
+}
+
+/// Returns whether a destination's addresses change only in the path or the query of `url`, so that it may keep its signing
+/// secrets.
+pub fn keeps_origin(before: &DestinationSettings, after: &DestinationSettings) -> bool {
+    let origin = |settings: &DestinationSettings| {
+        let url = settings.url.as_deref()?.trim().parse::<Uri>().ok()?;
+        Some((url.scheme()?.clone(), url.authority()?.clone()))
+    };
+    let mut reverted = after.clone();
+    reverted.url.clone_from(&before.url);
+    origin(after).is_some()
+        && origin(after) == origin(before)
+        && reverted.addresses() == before.addresses()
 }
 
 /// Returns whether a URL names this machine or a private address. The worker also checks each address that a name resolves to.

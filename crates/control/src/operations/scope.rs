@@ -59,6 +59,15 @@ impl TenantScope {
         Some(self.tenant.as_str()).filter(|name| !name.is_empty())
     }
 
+    /// Returns the tenant of the path, or else the one that a filter names, which need not exist.
+    pub fn selected_tenant(&self, named: Option<String>) -> ApiResult<Option<String>> {
+        check_terms([("tenant", &named)])?;
+        match (self.only(), named) {
+            (Some(only), Some(named)) if only != named => Err(ApiError::not_found("tenant")),
+            (only, named) => Ok(only.map(str::to_owned).or(named)),
+        }
+    }
+
     /// Returns the destinations that are listed even if nothing is stored about them: the tenant's, or else the global ones.
     pub fn listed_destinations(&self) -> Vec<String> {
         match self.only() {

@@ -362,11 +362,6 @@ fn a_tenant_token_sends_no_test_event_with_a_secret_that_it_cannot_replace() {
         );
     }
     process.admin("POST tenants/acme/sources/admins/test", &json!({}), 200);
-    process.admin(
-        "POST tenants/acme/sources/own/test",
-        &json!({ "id": "{signature}" }),
-        422,
-    );
 }
 
 #[test]

@@ -18,6 +18,9 @@ use crate::record::State;
 /// The maximum number of timelines that are shown for one id.
 pub const MAX_TIMELINES: usize = 20;
 
+/// The total size of their bodies after which no further timeline is read.
+const MAX_BODY_BYTES: usize = 24 << 20;
+
 const DELIVERIES: &str = "SELECT delivery, source, id, status, rejection FROM {deliveries}";
 
 /// An event's deliveries, attempts and changes of state.
@@ -394,11 +397,20 @@ impl HistoryStore {
             };
             let found = lookup.find(id, within)?;
             let count = found.len();
-            let timelines = found
-                .into_iter()
-                .take(limit)
-                .map(|records| lookup.timeline(records));
-            Ok((timelines.collect::<Result<_>>()?, count))
+            let mut timelines = Vec::new();
+            let mut bytes = 0;
+            for records in found.into_iter().take(limit) {
+                let timeline = lookup.timeline(records)?;
+                bytes += timeline
+                    .payload
+                    .as_ref()
+                    .map_or(0, |payload| payload.body.len());
+                timelines.push(timeline);
+                if bytes > MAX_BODY_BYTES {
+                    break;
+                }
+            }
+            Ok((timelines, count))
         })
     }
 }

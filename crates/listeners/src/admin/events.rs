@@ -4,6 +4,7 @@
 //! however few of them match the filters.
 
 use hookgate_backend::queue::{Browse, QueueError, StoredMessage};
+use hookgate_delivery::pattern::matches_pattern;
 use hookgate_message::attribute;
 use serde_json::{Map, Value, json};
 use uuid::Uuid;
@@ -20,41 +21,57 @@ const MAX_SCANNED: usize = 10_000;
 /// message size.
 const READ_BATCH_SIZE: usize = 100;
 
-/// The query parameters that filter events, each with the message attribute that it is compared with.
-const FILTERS: [(&str, &str); 3] = [
-    ("source", attribute::SOURCE),
-    ("type", attribute::TYPE),
-    ("id", attribute::ID),
-];
-
 /// The paging and filter parameters of an `/events` request.
 pub(super) struct EventQuery {
     after: u64,
     limit: usize,
-    /// The attribute names and values that an event must have.
-    filters: Vec<(&'static str, String)>,
+    /// The attributes that an event must have, each with a pattern.
+    patterns: Vec<(&'static str, String)>,
+    id: Option<String>,
+    /// The ordering key or the message group.
+    key: Option<String>,
 }
 
 impl EventQuery {
-    /// Parses the query parameters `after`, `limit`, `source`, `type` and `id`. Other parameters are ignored.
+    /// Parses the query parameters `after`, `limit`, `tenant`, `source`, `type`, `id` and `key`. Other parameters are ignored.
     pub(super) fn parse(query: Query<'_>) -> Self {
-        let filters = FILTERS.into_iter();
+        let of_tenant = query
+            .get::<String>("tenant")
+            .map(|tenant| format!("/{tenant}/*"));
+        let patterns = [
+            (attribute::SOURCE, of_tenant),
+            (attribute::SOURCE, query.get("source")),
+            (attribute::TYPE, query.get("type")),
+        ];
         Self {
             after: query.get("after").unwrap_or(0),
             limit: query.get("limit").unwrap_or(PAGE).min(PAGE),
-            filters: filters
-                .filter_map(|(name, attribute)| Some((attribute, query.get(name)?)))
+            patterns: patterns
+                .into_iter()
+                .filter_map(|(name, pattern)| Some((name, pattern?)))
                 .collect(),
+            id: query.get("id"),
+            key: query.get("key"),
         }
     }
 
-    fn matches(&self, stored: &StoredMessage) -> bool {
-        self.filters.iter().all(|(name, value)| {
-            let attributes = &stored.message.attributes;
-            attributes
-                .iter()
-                .any(|(found, has)| found.as_ref() as &str == *name && has == value)
-        })
+    fn selects_all(&self) -> bool {
+        self.patterns.is_empty() && self.id.is_none() && self.key.is_none()
+    }
+
+    fn matches(&self, StoredMessage { message, .. }: &StoredMessage) -> bool {
+        let has_key = |key: &str| {
+            message.group_id == key || message.attribute(attribute::SUBJECT) == Some(key)
+        };
+        self.patterns.iter().all(|(name, pattern)| {
+            message
+                .attribute(name)
+                .is_some_and(|value| matches_pattern(pattern, value))
+        }) && self
+            .id
+            .as_deref()
+            .is_none_or(|id| message.attribute(attribute::ID) == Some(id))
+            && self.key.as_deref().is_none_or(has_key)
     }
 }
 
@@ -66,7 +83,7 @@ pub(super) fn page(queue: &dyn Browse, query: &EventQuery, run: Uuid) -> Result<
     let mut read = 0;
     let mut has_more = true;
     while has_more && found.len() < query.limit && read < MAX_SCANNED {
-        let batch_size = if query.filters.is_empty() {
+        let batch_size = if query.selects_all() {
             query.limit
         } else {
             READ_BATCH_SIZE

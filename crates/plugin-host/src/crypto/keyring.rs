@@ -4,7 +4,7 @@ use std::sync::OnceLock;
 
 use hookgate_mask::Masker;
 
-use super::key::Key;
+use super::key::{Key, KeyForm};
 use super::public::PublicKey;
 
 /// A source's keys, indexed by the names that the manifest gives them. A name has several active values during a
@@ -69,6 +69,22 @@ impl Keyring {
     /// Adds an active public key.
     pub fn add_public(&mut self, name: &str, key: PublicKey) {
         self.public.add(name, key);
+    }
+
+    /// Returns a keyring with the same names, in which each secret that is set has the value `text`. It has no public keys.
+    pub(crate) fn with_every_secret(&self, text: &str) -> Self {
+        let mut keyring = Self::default();
+        for (name, keys) in &self.secrets.0 {
+            keyring.declare(name);
+            let key = Key::decode(KeyForm::Raw, text.as_bytes(), true).ok();
+            if let Some(key) = key.filter(|_| !keys.is_empty()) {
+                keyring.add(name, key);
+            }
+        }
+        for (name, _) in &self.public.0 {
+            keyring.declare_public(name);
+        }
+        keyring
     }
 
     /// Returns the active values of a secret, or `None` if no secret has this name.

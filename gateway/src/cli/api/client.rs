@@ -19,15 +19,13 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
-use crate::cli::admin_client::{AdminClientError, running_config, runtime};
+use crate::cli::admin_client::{AdminClientError, Result, running_config, runtime};
 
 const URL_VARIABLE: &str = "HOOKGATE_API_URL";
 const TOKEN_VARIABLE: &str = "HOOKGATE_API_TOKEN";
 
 /// The time that one request may take. A test of a destination includes that destination's timeout.
 const TIMEOUT: Duration = Duration::from_mins(2);
-
-type Result<T> = std::result::Result<T, AdminClientError>;
 
 /// The options that locate the API.
 #[derive(Debug, clap::Args)]
@@ -121,17 +119,12 @@ impl OptionalApi {
     pub(in crate::cli) fn connect(&self, config: &Path) -> Result<Option<ApiClient>> {
         let is_requested = self.address.is_requested(config);
         is_requested
-            .then(|| self.address.connect(config))
+            .then(|| self.address.connect_unless_local(config))
             .transpose()
     }
 }
 
 impl ApiOptions {
-    /// Returns whether the command line asks for the API.
-    pub(in crate::cli) fn is_explicit(&self) -> bool {
-        self.address.is_given() || self.json
-    }
-
     /// Returns whether the command line has `--json`.
     pub(in crate::cli) fn is_json(&self) -> bool {
         self.json
@@ -141,6 +134,14 @@ impl ApiOptions {
         Ok(ApiClient {
             json: self.json,
             ..self.address.connect(config)?
+        })
+    }
+
+    /// Like [`Self::connect`], for a command that can also work without the API.
+    pub(in crate::cli) fn connect_unless_local(&self, config: &Path) -> Result<ApiClient> {
+        Ok(ApiClient {
+            json: self.json,
+            ..self.address.connect_unless_local(config)?
         })
     }
 }
@@ -155,11 +156,29 @@ impl ApiAddress {
         self.api.is_some() || self.token.is_some()
     }
 
-    /// Returns whether a command that can also work without the API should use it. The variable may be set for other
-    /// commands, so it does not override a configuration.
-    pub(in crate::cli) fn is_requested(&self, config: &Path) -> bool {
+    /// Returns the URL for a command that can also work without the API. The variable may be set for other commands, and
+    /// for another installation, so it does not override a configuration.
+    fn url_unless_local(&self, config: &Path) -> Option<String> {
         let has_no_config = config == Path::new("hookgate.toml") && !config.exists();
-        self.is_given() || (has_no_config && self.url().is_some())
+        self.url().filter(|_| self.api.is_some() || has_no_config)
+    }
+
+    /// Returns whether such a command should use the API.
+    pub(in crate::cli) fn is_requested(&self, config: &Path) -> bool {
+        self.is_given() || self.url_unless_local(config).is_some()
+    }
+
+    /// Like [`Self::connect`], for such a command.
+    pub(in crate::cli) fn connect_unless_local(&self, config: &Path) -> Result<ApiClient> {
+        let url = self.url_unless_local(config);
+        // The token in the environment belongs to the URL in the environment.
+        let is_for_other_api = url.is_none() && self.token.is_none() && self.url().is_some();
+        let token = if is_for_other_api {
+            None
+        } else {
+            self.given_token()?
+        };
+        Self::connect_to(url, token, config)
     }
 
     fn given_token(&self) -> Result<Option<AdminToken>> {

@@ -13,9 +13,10 @@ use crate::cli::admin_client::{AdminClientError, running_config};
 
 /// Returns whether the user has asked for the API, in a command for the destination `name`.
 pub(in crate::cli) fn is_requested(name: &str, options: &ApiOptions, config: &Path) -> bool {
-    options.is_explicit()
-        || options.address.is_requested(config)
-        || (name.contains('/') && options.address.url().is_some())
+    let has_api = || !running_config(config).is_ok_and(|(loaded, _)| loaded.settings.api.is_none());
+    options.address.is_requested(config)
+        || (name.contains('/')
+            && (options.address.url().is_some() || (options.is_json() && has_api())))
 }
 
 /// Returns whether the file lacks the destination `name`, but has the address and a token of an API that may have it.
@@ -46,7 +47,11 @@ pub(in crate::cli) fn run(
     config: &Path,
     out: &mut dyn Write,
 ) -> Result<(), AdminClientError> {
-    let client = options.connect(config)?;
+    let client = if name.contains('/') {
+        options.connect(config)
+    } else {
+        options.connect_unless_local(config)
+    }?;
     let path = match name.parse::<ObjectName>() {
         Ok(object) => object.path("destinations"),
         Err(_) => client.scoped(None, &format!("destinations/{}", encode(name)))?,

@@ -11,10 +11,8 @@ use hookgate_worker::hosted::commands::operator;
 use uuid::Uuid;
 
 use super::remote::RemoteHistory;
-use crate::cli::admin_client::AdminClientError;
+use crate::cli::admin_client::{AdminClientError, Result};
 use crate::cli::api::NO_WHO;
-
-type Result<T> = std::result::Result<T, AdminClientError>;
 
 /// The methods are those of [`HistoryStore`].
 pub(super) enum History {

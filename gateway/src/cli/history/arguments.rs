@@ -4,9 +4,10 @@ use hookgate_history::Filter;
 
 use super::time;
 
-/// Returns the conditions that have the same name in both, which are all but the tenant and the fields.
-fn conditions(filter: &Filter) -> [(&'static str, Option<String>); 8] {
+/// Returns the conditions that have the same name in both, which are all but the fields.
+fn conditions(filter: &Filter) -> [(&'static str, Option<String>); 9] {
     [
+        ("tenant", filter.tenant.clone()),
         ("source", filter.source.clone()),
         ("type", filter.kind.clone()),
         ("id", filter.id.clone()),
@@ -22,7 +23,7 @@ fn fields(filter: &Filter) -> impl Iterator<Item = String> {
     (filter.fields.iter()).map(|(pointer, value)| format!("{pointer}={value}"))
 }
 
-/// Returns the API's parameters. The tenant belongs in the path.
+/// Returns the API's parameters.
 pub(super) fn parameters(filter: &Filter) -> Vec<(&'static str, Option<String>)> {
     let fields = fields(filter).reduce(|all, next| format!("{all}\n{next}"));
     conditions(filter)
@@ -32,9 +33,8 @@ pub(super) fn parameters(filter: &Filter) -> Vec<(&'static str, Option<String>)>
 }
 
 pub(super) fn arguments(filter: &Filter) -> String {
-    let all: Vec<_> = [("tenant", filter.tenant.clone())]
+    let all: Vec<_> = conditions(filter)
         .into_iter()
-        .chain(conditions(filter))
         .chain(fields(filter).map(|field| ("field", Some(field))))
         .filter_map(|(name, value)| Some(format!("--{name} {}", quoted(&value?))))
         .collect();

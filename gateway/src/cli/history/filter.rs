@@ -62,27 +62,27 @@ impl EventFilter {
     }
 
     /// Returns the full name of `--destination`. If the filter selects one tenant, a name that no global destination has or had
-    /// is that of the tenant's own. The API does this itself.
+    /// is that of the tenant's own.
     fn full_destination(&self, history: &mut History) -> Result<Option<String>, AdminClientError> {
         let name = self.destination.as_ref().filter(|name| !name.contains('/'));
         let within = self.within.filter();
-        let (Some(tenant), Some(name), History::Local(store)) =
-            (only_tenant(&within), name, history)
-        else {
+        let Some((tenant, name)) = only_tenant(&within).zip(name) else {
             return Ok(self.destination.clone());
+        };
+        let is_configured = match history {
+            History::Local(_) => {
+                let (loaded, _) = running_config(&self.within.file.config)?;
+                let mut global = loaded.settings.worker.sections.global_destinations();
+                global.any(|known| known == name)
+            }
+            History::Remote(api) => api.is_global(name)?.unwrap_or(true),
         };
         let global = Filter {
             destination: Some(name.clone()),
             ..Filter::default()
         };
-        let (loaded, _) = running_config(&self.within.file.config)?;
-        let is_global = loaded
-            .settings
-            .worker
-            .sections
-            .global_destinations()
-            .any(|known| known == name)
-            || !store
+        let is_global = is_configured
+            || !history
                 .search(&global, Order::NewestFirst, None, 1)?
                 .events
                 .is_empty();

@@ -16,15 +16,13 @@ use uuid::Uuid;
 
 use super::arguments::parameters;
 use super::only_tenant;
-use crate::cli::admin_client::AdminClientError;
-use crate::cli::api::{ApiClient, parse, with_query};
-
-type Result<T> = std::result::Result<T, AdminClientError>;
+use crate::cli::admin_client::{AdminClientError, Result};
+use crate::cli::api::{ApiClient, encode, parse, with_query};
 
 pub(super) struct RemoteHistory(pub ApiClient);
 
 #[derive(Deserialize)]
-struct EventPage {
+struct SearchPage {
     items: Vec<api::Event>,
     next: Option<Uuid>,
     #[serde(flatten)]
@@ -46,8 +44,24 @@ fn optional_job(response: Result<Value>) -> Result<Option<(Replay, Vec<ReplayFai
 }
 
 impl RemoteHistory {
-    fn path(&self, filter: &Filter, collection: &str) -> Result<String> {
-        self.0.scoped(only_tenant(filter), collection)
+    /// Returns whether a name is that of a global destination, or `None` for a tenant token, whose names the API resolves.
+    pub fn is_global(&self, destination: &str) -> Result<Option<bool>> {
+        if self.0.own_tenant()?.is_some() {
+            return Ok(None);
+        }
+        match self
+            .0
+            .get(&format!("destinations/{}/status", encode(destination)))
+        {
+            Err(AdminClientError::Api(StatusCode::NOT_FOUND, _)) => Ok(Some(false)),
+            // The API has found the destination, but cannot read the parking store.
+            Ok(_)
+            | Err(AdminClientError::Api(
+                StatusCode::CONFLICT | StatusCode::SERVICE_UNAVAILABLE,
+                _,
+            )) => Ok(Some(true)),
+            Err(error) => Err(error),
+        }
     }
 
     pub fn search(
@@ -67,9 +81,9 @@ impl RemoteHistory {
             ),
             ("requests", has_payloads.then(|| "true".into())),
         ]);
-        let found: EventPage = self
+        let found: SearchPage = self
             .0
-            .read(&with_query(&self.path(filter, "events")?, query))?;
+            .read(&with_query(&self.0.scoped(None, "events")?, query))?;
         let mut payloads = HashMap::new();
         let mut events = Vec::new();
         for mut event in found.items {
@@ -95,11 +109,12 @@ impl RemoteHistory {
     pub fn timelines(&self, id: &str, within: &Filter) -> Result<(Vec<Timeline>, usize)> {
         let query = [
             ("id", Some(id.to_owned())),
+            ("tenant", within.tenant.clone()),
             ("source", within.source.clone()),
         ];
         let list: TimelineList = self
             .0
-            .read(&with_query(&self.path(within, "timelines")?, query))?;
+            .read(&with_query(&self.0.scoped(None, "timelines")?, query))?;
         let timelines = list.items.into_iter().map(convert::timeline);
         Ok((timelines.collect::<Result<_>>()?, list.total))
     }
@@ -111,7 +126,7 @@ impl RemoteHistory {
         Ok(convert::omissions(
             &self
                 .0
-                .read(&with_query(&self.path(filter, "gaps")?, query))?,
+                .read(&with_query(&self.0.scoped(None, "gaps")?, query))?,
         ))
     }
 
@@ -138,9 +153,12 @@ impl RemoteHistory {
         let body = json!({
             "filter": filter, "to": request.to, "rate": request.rate, "new_key": request.new_key, "reason": request.reason,
         });
+        // Only a tenant's own route takes the tenant's destinations.
+        let owner = request.to.as_deref().and_then(|name| name.split_once('/'));
+        let owner = owner.filter(|(tenant, _)| request.filter.tenant.as_deref() == Some(tenant));
         let path = format!(
             "{}?dry_run={is_dry_run}",
-            self.path(&request.filter, "replays")?
+            self.0.scoped(owner.map(|(tenant, _)| tenant), "replays")?
         );
         self.0.call(Method::POST, &path, &body)
     }

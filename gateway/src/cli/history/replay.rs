@@ -11,7 +11,7 @@ use serde::Serialize;
 use super::access::History;
 use super::filter::{self, EventFilter};
 use super::progress::Progress;
-use super::{count, replays, trimmed, warn_of_gaps, write_json};
+use super::{count, only_tenant, replays, trimmed, warn_of_gaps, write_json};
 use crate::cli::admin_client::{AdminClientError, running_config};
 use crate::cli::api::print_warnings;
 
@@ -169,9 +169,20 @@ impl ReplayCommand {
     /// Returns the tenant that owns a destination. Fails if the configuration has destinations, but not this one.
     /// Without any, they may be in a worker's own file.
     fn owner_of(&self, history: &History, name: &str) -> Result<Option<String>, AdminClientError> {
-        if let History::Remote(_) = history {
-            // The API checks that the destination exists.
-            return Ok(name.split_once('/').map(|(tenant, _)| tenant.to_owned()));
+        let unknown = || {
+            AdminClientError::Absent(format!(
+                "the configuration has no destination `{}`\n\
+                 hint: `hookgate destinations list` prints the names; a tenant's destination is TENANT/NAME",
+                escape::line(name)
+            ))
+        };
+        if let History::Remote(api) = history {
+            // The API checks that a tenant's destination exists.
+            return match (api.is_global(name)?, name.split_once('/')) {
+                (Some(false), None) => Err(unknown()),
+                (Some(true), _) | (None, None) => Ok(None),
+                (_, Some((tenant, _))) => Ok(Some(tenant.to_owned())),
+            };
         }
         let (loaded, mut fetched) = running_config(&self.events.within.file.config)?;
         let sections = &loaded.settings.worker.sections;
@@ -196,11 +207,24 @@ impl ReplayCommand {
         if may_be_elsewhere || names.iter().any(|known| known == name) {
             Ok(sections.destination_owner(name).map(str::to_owned))
         } else {
-            Err(AdminClientError::Absent(format!(
-                "the configuration has no destination `{}`\n\
-                 hint: `hookgate destinations list` prints the names; a tenant's destination is TENANT/NAME",
-                escape::line(name)
-            )))
+            Err(unknown())
+        }
+    }
+
+    /// Returns the full name of the destination and its owner. If the filter selects one tenant, a name that is not global
+    /// is that of the tenant's own.
+    fn destination(
+        &self,
+        history: &History,
+        name: String,
+        filter: &Filter,
+    ) -> Result<(String, Option<String>), AdminClientError> {
+        match (self.owner_of(history, &name), only_tenant(filter)) {
+            (Err(AdminClientError::Absent(_)), Some(tenant)) if !name.contains('/') => {
+                let full_name = format!("{tenant}/{name}");
+                Ok((full_name.clone(), self.owner_of(history, &full_name)?))
+            }
+            (owner, _) => Ok((name, owner?)),
         }
     }
 
@@ -211,9 +235,11 @@ impl ReplayCommand {
             return Err(AdminClientError::Absent(message.into()));
         }
         let to = self.to.clone().or_else(|| filter.destination.clone());
-        if let Some(name) = &to
-            && let Some(owner) = self.owner_of(history, name)?
-        {
+        let (to, owner) = to
+            .map(|name| self.destination(history, name, &filter))
+            .transpose()?
+            .unzip();
+        if let Some(owner) = owner.flatten() {
             let of_source = filter
                 .source
                 .as_ref()

@@ -36,12 +36,13 @@ pub(super) fn find(
     filter: &RejectionFilter,
     limit: usize,
 ) -> Result<Value, AdminClientError> {
-    let path = api.scoped(filter.tenant.as_deref(), "rejections")?;
+    let path = api.scoped(None, "rejections")?;
     let mut records = Vec::new();
     let mut total = None;
     let mut after = None;
     loop {
         let parameters = [
+            ("tenant", filter.tenant.clone()),
             ("source", filter.source.clone()),
             ("status", filter.status.map(|status| status.to_string())),
             ("delivery", filter.delivery.map(|id| id.to_string())),

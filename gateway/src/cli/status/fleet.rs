@@ -14,7 +14,7 @@ use http::StatusCode;
 use serde::{Deserialize, Serialize};
 
 use super::{MAX_ROWS, age, print_parked, print_table};
-use crate::cli::admin_client::AdminClientError;
+use crate::cli::admin_client::{AdminClientError, Result};
 use crate::cli::api::{ApiClient, with_query};
 use crate::cli::table;
 
@@ -25,8 +25,6 @@ const DESTINATION_TITLES: [&str; 4] = ["DESTINATION", "STATE", "BACKLOG", "LAST 
 
 const SOME_TENANTS: &str = "\nOf the tenants' sources and destinations, only those that fail, are paused or have a backlog are listed. \
     `hookgate status --tenant NAME` lists all of one tenant.";
-
-type Result<T> = std::result::Result<T, AdminClientError>;
 
 #[derive(Deserialize)]
 struct List<T> {
@@ -43,7 +41,7 @@ pub(super) struct FleetStatus {
     last_hour: Option<ActivityCounts>,
     sources: Vec<SourceState>,
     queue: Option<QueueStatus>,
-    pub destinations: Vec<DestinationState>,
+    destinations: Vec<DestinationState>,
     parked: Option<ParkedCounts>,
 }
 
@@ -59,7 +57,7 @@ struct SourceState {
 }
 
 #[derive(Serialize)]
-pub(super) struct DestinationState {
+struct DestinationState {
     name: String,
     /// `active`, `failing`, `circuit-open` or `paused`.
     state: &'static str,
@@ -267,6 +265,10 @@ impl FleetStatus {
         } else {
             writeln!(out, "{SOME_TENANTS}")
         }
+    }
+
+    pub fn destinations_as_json(&self) -> serde_json::Value {
+        serde_json::json!({ "items": self.destinations, "troubles": self.troubles, "is_complete": self.is_complete })
     }
 
     pub fn print_all_destinations(&self, out: &mut dyn Write) -> io::Result<()> {

@@ -10,15 +10,13 @@ use hookgate_worker::hosted::commands::{CommandError, RemoteParking, operator};
 use http::Method;
 use serde_json::{Value, json};
 
-use crate::cli::admin_client::AdminClientError;
+use crate::cli::admin_client::{AdminClientError, Result};
 use crate::cli::api::{ApiClient, NO_WHO, parse, with_query};
 use crate::cli::history::time;
 use crate::cli::{CONFIG, FAILED};
 
 /// The maximum number of keys in a page, and of events that are shown of one key.
 const MAX_ITEMS: usize = 100;
-
-type Result<T> = std::result::Result<T, AdminClientError>;
 
 type Parameters = Vec<(&'static str, Option<String>)>;
 
@@ -214,12 +212,12 @@ impl RemoteParking for ApiParking {
         command: &Command,
         destination: Option<&str>,
         unit: SkipUnit,
-    ) -> std::result::Result<DetailedReport, CommandError> {
+    ) -> Result<DetailedReport, CommandError> {
         self.report(command, destination, unit)
             .map_err(command_error)
     }
 
-    fn audit(&self, limit: usize) -> std::result::Result<Vec<Audit>, CommandError> {
+    fn audit(&self, limit: usize) -> Result<Vec<Audit>, CommandError> {
         let list = self.0.get(&format!("parked/audit?limit={limit}"));
         list.and_then(|mut list| parse(list["items"].take()))
             .map_err(command_error)

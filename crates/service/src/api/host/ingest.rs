@@ -10,10 +10,10 @@ use hookgate_backend::store::claims;
 use hookgate_control::{EventClaim, IngestHost, TestDelivery, TestEvent, TestEventError};
 use hookgate_ingest::tenants::ReadySource;
 use hookgate_plugin_host::WasmPlugin;
-use hookgate_plugin_host::sample::{self, SampleError, SampleRequest, SampleValues};
+use hookgate_plugin_host::sample::{SampleError, SampleRequest, SampleValues, sign_test_event};
 use hookgate_process::log::LogContext;
 use hookgate_providers::uploads::InstalledPlugins as _;
-use tokio::time::{Instant, timeout};
+use tokio::time::timeout;
 use uuid::Uuid;
 
 use super::TenantHost;
@@ -39,19 +39,19 @@ fn unsigned(error: &SampleError) -> TestEventError {
     // The error's own hint is for the command line.
     let text = error.to_string();
     let cause = text.lines().next().unwrap_or_default();
-    TestEventError::Unsigned(format!(
+    TestEventError::Rejected(format!(
         "no test event can be signed: {cause}\nhint: send one from the provider instead"
     ))
 }
 
-fn to_delivery(request: SampleRequest, values: &SampleValues) -> Delivery {
+fn to_delivery(request: SampleRequest, source_path: &str, received_at: u64) -> Delivery {
     let path = request.target.split('?').next().unwrap_or_default();
     Delivery {
         id: Uuid::now_v7(),
-        received_at: values.now_ms,
+        received_at,
         method: request.method,
         rest: path
-            .strip_prefix(&values.path)
+            .strip_prefix(source_path)
             .unwrap_or_default()
             .to_owned(),
         target: request.target,
@@ -69,14 +69,8 @@ impl IngestHost for TenantHost {
             .find(&event.tenant, &event.source)
             .ok_or(TestEventError::NotServed)?;
         let is_in_file = tenants.is_in_file(&event.tenant);
-        let mut values = SampleValues {
-            path: format!("/in/{}/{}", event.tenant, event.source),
-            id: event.id,
-            now_ms: 0,
-            headers: event.headers,
-            body: event.body.map(Into::into),
-        };
         let plugins = self.plugins();
+        let default_max_body = plugins.context.active.loaded.settings.http.max_body;
         let signer = Arc::clone(source);
         let clock = Arc::clone(&gateway.clock);
         let signed = tokio::task::spawn_blocking(move || {
@@ -85,12 +79,30 @@ impl IngestHost for TenantHost {
                 .as_ref()
                 .map_err(|_| TestEventError::NotServed)?;
             let plugin = plugin_of(ready, &plugins, is_in_file).ok_or(TestEventError::NotServed)?;
-            values.now_ms = clock.wall_ms();
-            let request =
-                sample::sign(&plugin, &ready.setup, &values).map_err(|error| unsigned(&error))?;
-            Ok((request.shown_target(), to_delivery(request, &values)))
+            let path = format!("/in/{}/{}", event.tenant, event.source);
+            let now_ms = clock.wall_ms();
+            let values = SampleValues {
+                path: path.clone(),
+                id: event.id,
+                now_ms,
+                headers: event.headers,
+                body: event.body.map(Into::into),
+            };
+            let (request, setup) =
+                sign_test_event(&plugin, &ready.setup, values).map_err(|error| unsigned(&error))?;
+            Ok((
+                request.shown_target(),
+                to_delivery(request, &path, now_ms),
+                setup,
+            ))
         });
-        let (target, delivery) = signed.await.unwrap_or(Err(TestEventError::NotServed))?;
+        let (target, delivery, setup) = signed.await.unwrap_or(Err(TestEventError::NotServed))?;
+        let max_body = source.max_body(default_max_body);
+        if delivery.body.len() > max_body {
+            return Err(TestEventError::Rejected(format!(
+                "the source accepts bodies of at most {max_body} bytes"
+            )));
+        }
         let method = delivery.method.to_string();
         let context = LogContext {
             tenant: source.tenant.clone(),
@@ -99,7 +111,7 @@ impl IngestHost for TenantHost {
             sender: None,
         };
         let id = delivery.id.to_string();
-        let work = gateway.deliver(source, Arc::new(delivery), Instant::now(), Arc::new(()));
+        let work = gateway.deliver_test_event(source, setup, Arc::new(delivery));
         let outcome = context.during(Box::pin(work)).await;
         source.metrics.record_outcome(outcome.label());
         let manifest = source

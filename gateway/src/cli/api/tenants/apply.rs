@@ -67,6 +67,9 @@ impl ApplyArgs {
             let current = read_tenant(client, name)?;
             let plan = TenantPlan::new(name, [wanted, &current], self.prune, directory)
                 .map_err(|message| self.invalid(&message))?;
+            for note in &plan.notes {
+                writeln!(err, "note: {}", escape::line(note))?;
+            }
             changes.extend(plan.changes);
             unlisted.extend(plan.unlisted);
             progress.advance(err);
@@ -256,6 +259,22 @@ fn conflict(message: &str) -> AdminClientError {
     AdminClientError::Api(http::StatusCode::CONFLICT, message.to_owned())
 }
 
+/// Returns whether the destination of a change has a backlog or parked events.
+fn has_events(
+    client: &ApiClient,
+    PlannedChange { path, tenant, .. }: &PlannedChange,
+) -> Result<bool, AdminClientError> {
+    if client.get(&format!("{path}/status"))?["backlog_events"] != 0 {
+        return Ok(true);
+    }
+    let name = path.rsplit('/').next().unwrap_or_default();
+    let parked = client.list(
+        &format!("tenants/{tenant}/parked"),
+        Some(format!("destination={name}")),
+    )?;
+    Ok(parked["items"][0].is_object())
+}
+
 /// Makes one change, unless its object differs from that in the plan.
 fn send(client: &ApiClient, change: &PlannedChange) -> Result<Value, AdminClientError> {
     let path = &change.path;
@@ -278,11 +297,9 @@ fn send(client: &ApiClient, change: &PlannedChange) -> Result<Value, AdminClient
         })?;
         (header::IF_MATCH, etag)
     };
-    if change.stage == Stage::DeletedDestination
-        && client.get(&format!("{path}/status"))?["backlog_events"] != 0
-    {
+    if change.stage == Stage::DeletedDestination && has_events(client, change)? {
         return Err(conflict(
-            "its backlog has events, which the deletion would park\n\
+            "it has waiting or parked events\n\
              hint: wait until they are delivered or moved, or use `hookgate destinations delete`",
         ));
     }

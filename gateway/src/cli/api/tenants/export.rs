@@ -69,6 +69,12 @@ pub(super) fn read_tenant(client: &ApiClient, name: &str) -> Result<Value, Admin
 impl ApiCommand for ExportArgs {
     fn call(&self, out: &mut dyn Write, err: &mut dyn Write) -> Result<(), AdminClientError> {
         let client = self.api.connect()?;
+        if client.get("whoami")?["role"] != "admin" {
+            writeln!(
+                err,
+                "warning: only an admin token sees every setting, so applying this file could remove some"
+            )?;
+        }
         let mut names = self.tenants.clone();
         if names.is_empty() {
             let body = client.list("tenants", None)?;

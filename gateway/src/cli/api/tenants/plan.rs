@@ -66,6 +66,8 @@ pub(super) struct TenantPlan<'a> {
     pub changes: Vec<PlannedChange>,
     /// The paths of the objects that the file lacks, and that are kept.
     pub unlisted: Vec<String>,
+    /// The differences that remain after the changes, and changes that may not have the intended effect.
+    pub notes: Vec<String>,
 }
 
 fn differences(before: &Value, after: &Value) -> Vec<Value> {
@@ -101,6 +103,7 @@ impl<'a> TenantPlan<'a> {
             current,
             changes: Vec::new(),
             unlisted: Vec::new(),
+            notes: Vec::new(),
         };
         plan.compare_tables(prunes);
         for collection in COLLECTIONS {
@@ -108,6 +111,7 @@ impl<'a> TenantPlan<'a> {
             plan.compare_unlisted(collection, prunes)?;
         }
         plan.compare_own_fields();
+        plan.add_notes();
         plan.changes.sort_by_key(|change| change.stage);
         Ok(plan)
     }
@@ -136,6 +140,22 @@ impl<'a> TenantPlan<'a> {
                 && !needs_new_destination
                 && stage != Stage::DeletedDestination,
         });
+    }
+
+    fn add_notes(&mut self) {
+        let name = self.name;
+        if self.current["state"] == "paused" && self.wanted.get("state").is_none() {
+            self.notes.push(format!(
+                "{name} stays paused, because the file has no `state` for it"
+            ));
+        }
+        let has = |stage| self.changes.iter().any(|change| change.stage == stage);
+        if has(Stage::NewRoute) && has(Stage::DeletedRoute) {
+            self.notes.push(format!(
+                "{name} gets a route and loses another, which parks the backlog of the old one; \
+                 to move a backlog, keep the route's name and change its `to`"
+            ));
+        }
     }
 
     fn sends_to(&self, route: &Value, destination: &str) -> bool {
@@ -171,6 +191,12 @@ impl<'a> TenantPlan<'a> {
             let before = &current[collection][name];
             let after = secrets::resolved(collection, settings, before, directory)
                 .map_err(|rest| format!("tenants.{}.{collection}.{name}{rest}", self.name))?;
+            if secrets::has_unread_reference(collection, settings, &after) {
+                self.notes.push(format!(
+                    "{}/{collection}/{name} keeps its stored secrets; `hookgate {collection} update` replaces them",
+                    self.name
+                ));
+            }
             let stage = match collection {
                 "sources" => Stage::Source,
                 "destinations" => Stage::Destination,
@@ -278,6 +304,21 @@ mod tests {
                 "delete a/destinations/old",
             ]
         );
+    }
+
+    #[test]
+    fn an_unread_secret_a_remaining_pause_and_a_renamed_route_get_notes() {
+        let mut current = shop("old", "paused");
+        current["destinations"]["old"]["secrets"] = json!([{ "stored": "1" }]);
+        let wanted = json!({
+            "destinations": { "old": { "url": "https://a", "secrets": ["env:NEW"] } },
+            "routes": { "new": { "to": ["old"] } },
+        });
+        let plan = TenantPlan::new("a", [&wanted, &current], true, Path::new("")).unwrap();
+        assert_eq!(plan.notes.len(), 3, "{:?}", plan.notes);
+        let unchanged = shop("old", "paused");
+        let plan = TenantPlan::new("a", [&unchanged, &unchanged], true, Path::new("")).unwrap();
+        assert!(plan.notes.is_empty());
     }
 
     #[test]

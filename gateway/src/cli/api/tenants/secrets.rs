@@ -1,12 +1,14 @@
 //! Keeps the values of secrets out of an exported file, and fills them in when the file is applied.
 
+use std::cell::Cell;
 use std::path::Path;
 
+use hookgate_control::keeps_origin;
 use hookgate_schema::api::{ApiValue as _, Kind};
 use hookgate_schema::{DestinationSettings, SourceSettings};
 use hookgate_settings::secret::SecretRef;
 use serde::Deserialize as _;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::file::key;
 use crate::cli::api::settings::read_secret;
@@ -106,7 +108,12 @@ pub(super) fn resolved(
         .map(|settings| DestinationSettings::deserialize(settings).unwrap_or_default());
     // The API sends no stored secret to another address.
     let is_moved = collection == "destinations" && old.addresses() != new.addresses();
-    let usable = if is_moved { &Value::Null } else { current };
+    let signing = json!({ "secrets": current["secrets"] });
+    let usable = match (is_moved, keeps_origin(&old, &new)) {
+        (false, _) => current,
+        (true, true) => &signing,
+        (true, false) => &Value::Null,
+    };
     let mut settings = wanted.clone();
     edit_fields(
         kind_of(collection),
@@ -115,6 +122,27 @@ pub(super) fn resolved(
         &|secrets, known| resolve_field(secrets, known, directory),
     )?;
     Ok(settings)
+}
+
+/// Returns whether a stored value takes the place of one of the file's references in the `resolved` settings.
+pub(super) fn has_unread_reference(collection: &str, wanted: &Value, resolved: &Value) -> bool {
+    let [references, values] = [wanted, resolved].map(|settings| {
+        let count = Cell::new(0);
+        let add = |secrets: &[Value], _: &[Value]| {
+            let texts = secrets.iter().filter_map(Value::as_str);
+            count.set(count.get() + texts.filter(|text| text.trim() != STORED).count());
+            Ok(secrets.to_vec())
+        };
+        // The edit cannot fail.
+        let _ = edit_fields(
+            kind_of(collection),
+            &mut settings.clone(),
+            &Value::Null,
+            &add,
+        );
+        count.get()
+    });
+    values < references
 }
 
 /// Keeps the stored values if the file lists as many. Otherwise reads the file's references.
@@ -162,8 +190,6 @@ fn resolve_field(
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
-
     use super::*;
 
     #[test]
@@ -192,6 +218,8 @@ mod tests {
         };
         let kept = resolve("https://a", &["file:missing"]);
         assert_eq!(kept.unwrap(), current["secrets"]);
+        let other_path = resolve("https://a/b", &["stored"]);
+        assert_eq!(other_path.unwrap(), current["secrets"]);
         let added = resolve("https://a", &["file:key", "stored"]);
         assert_eq!(added.unwrap(), json!(["hush", { "stored": "1" }]));
         let moved = resolve("https://b", &["file:key"]);

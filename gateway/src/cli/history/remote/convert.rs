@@ -9,10 +9,8 @@ use hookgate_history::{
 use hookgate_process::clock::{Clock as _, SystemClock};
 use serde_json::json;
 
-use crate::cli::admin_client::AdminClientError;
+use crate::cli::admin_client::{AdminClientError, Result};
 use crate::cli::api::parse;
-
-type Result<T> = std::result::Result<T, AdminClientError>;
 
 /// Returns `TENANT/SOURCE`, or nothing for an unknown source.
 fn source(tenant: &str, source: &str) -> String {

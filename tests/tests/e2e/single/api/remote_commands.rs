@@ -68,6 +68,8 @@ async fn commands_print_the_same_locally_and_through_the_api() {
         "history search --limit 1",
         "history search --source acme/orders --destination app --state parked --since 1h",
         "history search --field /a=1 --field /b=2",
+        "history search --tenant a*",
+        "history search --tenant removed",
         "history show a1",
         "history show a1 --tenant globex",
         "history erase a1 --tenant globex --dry-run",
@@ -80,6 +82,7 @@ async fn commands_print_the_same_locally_and_through_the_api() {
         "parked skip --tenant globex --dry-run",
         "parked retry --all --total-rate 5 --dry-run",
         "rejects list",
+        "rejects list --tenant removed",
         "rejects list --limit 1 --source ord* --status 401",
         "rejects show --tenant acme",
         "claims show acme/orders/a1",
@@ -95,10 +98,19 @@ async fn commands_print_the_same_locally_and_through_the_api() {
             "{command}"
         );
     }
+    send(&fixture.gateway, "acme", "a2").await;
+    until("the second event is parked", async || {
+        laptop
+            .run("history search --state parked", 0)
+            .await
+            .contains("3 events")
+    })
+    .await;
     for (command, code) in [
         ("history export", 0),
+        ("parked show --events 1", 0),
         ("history show nope", 1),
-        ("parked skip --tenant acme --id nope", 1),
+        ("parked skip --tenant acme --id a2", 1),
         ("parked drop --key a", 1),
     ] {
         assert_eq!(
@@ -107,11 +119,14 @@ async fn commands_print_the_same_locally_and_through_the_api() {
             "{command}"
         );
     }
-    let command = "history replay --all --dry-run";
-    assert_eq!(
-        laptop.json(command).await,
-        fixture.site.site.json(command).await
-    );
+    for selection in ["--all", "--tenant a*", "--tenant acme --to app"] {
+        let command = format!("history replay {selection} --dry-run");
+        assert_eq!(
+            laptop.json(&command).await,
+            fixture.site.site.json(&command).await,
+            "{command}"
+        );
+    }
 }
 
 #[tokio::test]
@@ -228,6 +243,9 @@ async fn a_tenant_token_operates_its_own_tenant_and_no_other() {
         laptop.expect(command, 1, "may not do this").await;
     }
     laptop
+        .expect("parked retry --all --total-rate 1", 1, "only an admin")
+        .await;
+    laptop
         .expect("send globex/orders", 1, "no such tenant")
         .await;
 
@@ -261,7 +279,15 @@ async fn the_variable_does_not_override_a_configuration() {
     laptop.write("hookgate.toml", "[unknown]\n");
     laptop.run("parked drop --all", 78).await;
     laptop
-        .expect("parked list --token env:HOOKGATE_API_TOKEN", 0, "2 keys")
+        .run("parked drop --all --token env:HOOKGATE_API_TOKEN", 78)
+        .await;
+    laptop.run("status --fleet", 78).await;
+    laptop
+        .expect(
+            &format!("parked list --api http://{}", fixture.client().0),
+            0,
+            "2 keys",
+        )
         .await;
 }
 
@@ -287,4 +313,58 @@ async fn the_api_finds_the_claim_of_a_test_event_by_the_providers_id() {
     laptop
         .expect("claims show acme/github/d-2", 1, "the history has no event")
         .await;
+}
+
+#[tokio::test]
+async fn a_test_event_reveals_no_token_and_obeys_the_size_limit() {
+    let fixture = Fixture::start().await;
+    let client = fixture.client();
+    let options = json!({ "token": "header:X-Token", "id": "header:X-Token" });
+    let source =
+        json!({ "plugin": "token", "secrets": { "secret": [SECRET] }, "options": options });
+    client.create("acme/sources/token", source).await;
+    let line = "POST tenants/acme/sources/token/test";
+    let sent = client.expect(line, json!({}), 200).await;
+    assert_eq!(sent["status"], 202, "{sent}");
+    assert_contains(&sent.to_string(), "substitute");
+    client
+        .expect(
+            "PUT tenants/acme/limits",
+            json!({ "max_body": "1KiB" }),
+            200,
+        )
+        .await;
+    client
+        .expect(line, json!({ "body": "x".repeat(2000) }), 409)
+        .await;
+}
+
+#[tokio::test]
+async fn the_queue_is_listed_with_the_selectors_of_the_history() {
+    let site = site_with("destinations = false\n");
+    let gateway = site.serve().await;
+    let client = Client::for_gateway(&gateway);
+    for (tenant, id) in [("acme", "a1"), ("globex", "b1")] {
+        client.create(tenant, json!({})).await;
+        client
+            .create(&format!("{tenant}/sources/orders"), orders())
+            .await;
+        send(&gateway, tenant, id).await;
+    }
+    for (flags, expected) in [
+        ("--tenant Acme", 1),
+        ("--source orders", 2),
+        ("--source glo*/orders", 1),
+        ("--type *mac*", 2),
+        ("--key b", 1),
+        ("--key acme.orders.a", 1),
+        ("--tenant acme --source globex/orders", 0),
+    ] {
+        let page = site.json(&format!("events list {flags}")).await;
+        assert_eq!(
+            page["events"].as_array().unwrap().len(),
+            expected,
+            "{flags}"
+        );
+    }
 }
