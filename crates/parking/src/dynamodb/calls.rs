@@ -56,7 +56,7 @@ impl CancellationReason {
 }
 
 /// The time for which a conflicting transaction is repeated. A conflict shows that another worker is making progress.
-const CONFLICT_TIMEOUT: Duration = Duration::from_secs(10);
+const CONFLICT_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The attempts of one transaction.
 pub(super) struct Attempts {

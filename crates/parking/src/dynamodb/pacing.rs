@@ -11,8 +11,9 @@ use tokio::time::Instant;
 /// A worker stays idle for one part of the time for this many parts in transactions.
 const BUSY_PARTS: u32 = 3;
 
-/// Idle time is taken in pauses of at least this length, so that a waiting worker's next attempt falls within one.
-pub(super) const MIN_PAUSE: Duration = Duration::from_millis(50);
+/// Idle time is taken in pauses of at least this length, so that a waiting worker's next attempt falls within one. Shorter
+/// pauses would need more attempts, and DynamoDB bills each.
+pub(super) const MIN_PAUSE: Duration = Duration::from_millis(200);
 
 /// The maximum pause, which limits the effect of a stalled request.
 const MAX_PAUSE: Duration = Duration::from_secs(1);
@@ -56,11 +57,11 @@ mod tests {
 
     use super::*;
 
-    /// Runs 30 transactions with a gap after each. Returns the pauses in milliseconds.
+    /// Runs 70 transactions with a gap after each. Returns the pauses in milliseconds.
     async fn pauses(transaction_ms: u64, gap_ms: u64) -> Vec<u128> {
         let pacer = ShardPacer::default();
         let mut pauses = Vec::new();
-        for _ in 0..30 {
+        for _ in 0..70 {
             let ready = Instant::now();
             let start = pacer.wait().await;
             pauses.push((start - ready).as_millis());
@@ -74,7 +75,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_worker_that_commits_without_a_gap_pauses_for_a_quarter_of_the_time() {
-        assert_eq!(pauses(30, 0).await, [50; 5]);
+        assert_eq!(pauses(30, 0).await, [200; 3]);
     }
 
     #[tokio::test(start_paused = true)]
@@ -84,6 +85,6 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn the_pause_after_a_stalled_request_is_limited() {
-        assert_eq!(pauses(9000, 0).await, [1000; 29]);
+        assert_eq!(pauses(9000, 0).await, [1000; 69]);
     }
 }
