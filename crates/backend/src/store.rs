@@ -263,7 +263,7 @@ pub enum Replication {
 }
 
 /// An error from the claim store. It is always the store's fault and not the sender's, so a later retry can succeed.
-#[derive(Debug, thiserror::Error)]
+#[derive(Debug, Clone, thiserror::Error)]
 pub enum StoreError {
     /// The store rejected the operation. Nothing was changed.
     #[error("the claim store request failed: {0}")]

@@ -1,4 +1,4 @@
-//! A bounded pool of connections to the PostgreSQL primary, used by destinations and the parking store.
+//! A bounded pool of connections to the PostgreSQL primary, used by destinations and stores.
 //!
 //! Connections keep no session state (prepared statements, settings or locks), so they work through a transaction
 //! pooler. A connection is reused only after its work has finished cleanly. Otherwise it is closed, which rolls back

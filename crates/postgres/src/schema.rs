@@ -15,15 +15,16 @@ use tokio_postgres::types::Type;
 use crate::{Connector, DatabaseSettings, schema_name};
 
 /// The SQL of each migration, and the oldest schema version whose workers can still use the migrated schema.
-pub(crate) const MIGRATIONS: [(&str, i32); 4] = [
+pub(crate) const MIGRATIONS: [(&str, i32); 5] = [
     (include_str!("migrations/1.sql"), 1),
     (include_str!("migrations/2.sql"), 1),
     (include_str!("migrations/3.sql"), 1),
     (include_str!("migrations/4.sql"), 1),
+    (include_str!("migrations/5.sql"), 1),
 ];
 
 /// The latest schema version that this worker knows.
-const VERSION: i32 = 4;
+const VERSION: i32 = 5;
 
 /// The minimum schema version that a feature needs. After a worker upgrade, existing features keep working without a
 /// migration.
@@ -33,6 +34,8 @@ pub enum RequiredVersion {
     Inbox = 1,
     /// The version for the outbox and the SQL guard functions.
     Outbox = 2,
+    /// The version for the claim store.
+    Claims = 5,
 }
 
 /// The first key of the advisory lock that serializes migrations. The value is `hook` in ASCII.
@@ -155,10 +158,14 @@ pub(crate) async fn expect(
     schema: &str,
     needs: RequiredVersion,
 ) -> Result<(), Failure> {
+    let user = match needs {
+        RequiredVersion::Inbox | RequiredVersion::Outbox => "this worker",
+        RequiredVersion::Claims => "the claim store",
+    };
     let needs = needs as i32;
     match version(client, schema).await? {
         version if version < needs => Err(Failure::unavailable(format!(
-            "the schema `{schema}` is at version {version}, and this worker needs {needs}\n\
+            "the schema `{schema}` is at version {version}, and {user} needs {needs}\n\
              hint: run `{} migrate`",
             hookgate_delivery::program::name()
         ))),

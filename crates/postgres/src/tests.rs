@@ -215,7 +215,8 @@ fn a_released_migration_never_changes() {
             "9d12520d38714733",
             "e18e49941c974f1c",
             "bf594829edf61a29",
-            "0405451b0e86b7a7"
+            "0405451b0e86b7a7",
+            "4fee8e0ce0aab90b"
         ],
         "add a migration instead"
     );
@@ -237,7 +238,7 @@ async fn the_first_schema_version_still_works_and_is_migrated_with_its_rows() {
         message.contains("is at version 1, and this worker needs 2"),
         "{message}"
     );
-    assert_eq!(settings.migrate().await, Ok(Migrated { from: 1, to: 4 }));
+    assert_eq!(settings.migrate().await, Ok(Migrated { from: 1, to: 5 }));
     later.check(&["outbox"]).await.unwrap();
     let query =
         "SELECT hookgate.is_first('e1', 'a'), max(works_from) FROM hookgate.schema_versions";
@@ -257,7 +258,7 @@ async fn only_one_of_several_concurrent_migrations_is_applied() {
         .map(|done| (done.from, done.to))
         .collect();
     all.sort_unstable();
-    assert_eq!(all, [(0, 4), (4, 4), (4, 4), (4, 4)]);
+    assert_eq!(all, [(0, 5), (5, 5), (5, 5), (5, 5)]);
     Database::new(settings)
         .check(&["webhook_events"])
         .await
@@ -290,15 +291,15 @@ async fn a_failed_migration_rolls_back() {
 #[tokio::test]
 async fn a_newer_schema_is_used_unless_it_is_incompatible_with_this_worker() {
     let (sql, settings) = migrated().await;
-    sql.query("INSERT INTO hookgate.schema_versions VALUES (5, 4)")
-        .await;
-    assert_eq!(settings.migrate().await, Ok(Migrated { from: 5, to: 5 }));
-    Database::new(settings.clone()).check(&[]).await.unwrap();
     sql.query("INSERT INTO hookgate.schema_versions VALUES (6, 5)")
+        .await;
+    assert_eq!(settings.migrate().await, Ok(Migrated { from: 6, to: 6 }));
+    Database::new(settings.clone()).check(&[]).await.unwrap();
+    sql.query("INSERT INTO hookgate.schema_versions VALUES (7, 6)")
         .await;
     let message = connection_error(&sql.url).await;
     assert!(
-        message.contains("is at version 6, which needs a worker that supports version 5"),
+        message.contains("is at version 7, which needs a worker that supports version 6"),
         "{message}"
     );
     assert_eq!(settings.migrate().await.unwrap_err().to_string(), message);

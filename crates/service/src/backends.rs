@@ -23,6 +23,7 @@ use hookgate_backend::store::{
 };
 use hookgate_embedded::Embedded;
 use hookgate_ingest::pipeline::Timing;
+use hookgate_postgres_backend::PostgresStore;
 use hookgate_process::clock::skew::ClockSkew;
 use hookgate_process::clock::{Deadline, SharedClock, SystemClock};
 use hookgate_redis::{RedisSettings, RedisStore};
@@ -44,6 +45,8 @@ pub enum AnyStore {
     DynamoDb(DynamoStore),
     /// On a Redis server or cluster.
     Redis(Box<RedisStore>),
+    /// In a PostgreSQL database.
+    Postgres(PostgresStore),
 }
 
 impl AnyStore {
@@ -51,7 +54,7 @@ impl AnyStore {
     fn database(&self) -> Option<&Arc<Embedded>> {
         match self {
             Self::Embedded(embedded) => Some(embedded),
-            Self::Memory(_) | Self::DynamoDb(_) | Self::Redis(_) => None,
+            Self::Memory(_) | Self::DynamoDb(_) | Self::Redis(_) | Self::Postgres(_) => None,
         }
     }
 }
@@ -87,6 +90,9 @@ pub enum BackendOpenError {
     /// A secret for Redis could not be read.
     #[error("store.redis: {0}")]
     Secret(String),
+    /// A secret of the claim store's database could not be used.
+    #[error("store.database: {0}")]
+    Database(String),
     /// The claim store cannot hold the queue.
     #[error(
         "the queue is configured to use the store's database, but this kind of store cannot hold a queue"
@@ -140,6 +146,11 @@ impl Backends {
                 };
                 let store = RedisStore::connect(redis, compared("redis").0)?;
                 AnyStore::Redis(Box::new(store))
+            }
+            StoreSettings::Postgres(database) => {
+                let database = database.settings(secrets);
+                let database = database.map_err(BackendOpenError::Database)?;
+                AnyStore::Postgres(PostgresStore::new(database, compared("postgres").0))
             }
         };
         let mut atomic = None;
@@ -290,6 +301,7 @@ macro_rules! chosen {
             AnyStore::Memory($store) => $call.await,
             AnyStore::DynamoDb($store) => Box::pin($call).await,
             AnyStore::Redis($store) => Box::pin($call).await,
+            AnyStore::Postgres($store) => Box::pin($call).await,
         }
     };
 }
@@ -336,7 +348,7 @@ impl ClaimStore for AnyStore {
             Self::Embedded(store) => store.search(event),
             Self::Memory(store) => store.search(event),
             // Commands scan these stores themselves.
-            Self::DynamoDb(_) | Self::Redis(_) => Ok(None),
+            Self::DynamoDb(_) | Self::Redis(_) | Self::Postgres(_) => Ok(None),
         }
     }
 }

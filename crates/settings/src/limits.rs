@@ -9,7 +9,7 @@ use hookgate_worker::hosted::LocalStores;
 
 use super::api::ApiSettings;
 use super::problem::{KeyPath, Problem, Problems};
-use super::settings::{Role, Settings, StoreSettings};
+use super::settings::{Role, Settings};
 use super::units::EventRate;
 
 /// The default of `max_backlog`.
@@ -163,10 +163,7 @@ pub(super) fn warn_of_unshared_rates(settings: &Settings, problems: &mut Problem
     let sections = &settings.worker.sections;
     let has_local_stores = settings.backend.queue_directory().is_some()
         && !settings.api.as_ref().is_some_and(|api| api.is_shared)
-        && !matches!(
-            settings.backend.store,
-            StoreSettings::DynamoDb(_) | StoreSettings::Redis(_)
-        );
+        && !settings.backend.store.is_remote();
     if sections.limit_scope() == LimitScope::Fleet
         && sections.parking_directory().is_some()
         && !has_local_stores

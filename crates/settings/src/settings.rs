@@ -252,12 +252,16 @@ impl Settings {
         }
     }
 
-    /// Returns references to the secrets that are read only at startup: the admin token, the Redis passwords and the
-    /// worker's access key.
+    /// Returns references to the secrets that are read only at startup: the admin token, those of the claim store and
+    /// the worker's access key.
     pub fn fixed_secrets(&self) -> impl Iterator<Item = &SecretRef> {
         let passwords = match &self.backend.store {
             StoreSettings::Redis(servers) => [&servers.password, &servers.sentinel_password],
             _ => [&None, &None],
+        };
+        let database = match &self.backend.store {
+            StoreSettings::Postgres(database) => database.references(),
+            _ => &[],
         };
         let access_key = match &self.worker_queue {
             WorkerQueue::Listener { secret, .. } => Some(secret),
@@ -266,6 +270,7 @@ impl Settings {
         passwords
             .into_iter()
             .flatten()
+            .chain(database)
             .chain(&self.admin_token)
             .chain(access_key)
     }

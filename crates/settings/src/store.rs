@@ -10,6 +10,7 @@ use std::path::{Path, PathBuf};
 use hookgate_aws_backend::dynamodb::DynamoSettings;
 use hookgate_ingest::pipeline::Timing;
 use hookgate_redis::{RedisSettings, RedisTimeouts};
+use hookgate_worker::hosted::NamedDatabase;
 use serde::Deserialize;
 
 use super::aws::Aws;
@@ -24,11 +25,14 @@ use super::units::Ttl;
 pub(crate) struct Store {
     /// `"embedded"` (default): a database on the local disk, shared with the queue if that is also embedded.
     /// `"dynamodb"`: a DynamoDB table that several gateways can share. `"redis"`: a Redis or Valkey server that several
-    /// gateways can share. `"memory"`: for benchmarks only, because nothing is durable and only the newest 16384 claims
-    /// are kept.
+    /// gateways can share. `"postgres"`: a PostgreSQL database that several gateways can share. `"memory"`: for
+    /// benchmarks only, because nothing is durable and only the newest 16384 claims are kept.
     pub kind: StoreKind,
     /// The directory of the embedded database. Default `"data"`. For `kind = "embedded"` only.
     pub path: Option<PathBuf>,
+    /// The name of the database in `[databases]`, in which `hookgate migrate` creates the table. Required for
+    /// `kind = "postgres"`.
+    pub database: Option<String>,
     /// How long an event is remembered, so that further deliveries of it are recognized as duplicates. Either a
     /// duration or `"auto"` (default). `"auto"` is at least a day longer than the combined retention of the queue and
     /// its dead-letter queue (15 days for an in-memory queue), and at least a day longer than the provider's retry
@@ -45,9 +49,22 @@ impl Default for Store {
         Self {
             kind: StoreKind::Embedded,
             path: None,
+            database: None,
             claim_ttl: Ttl::Auto,
             dynamodb: DynamoDb::default(),
             redis: Redis::default(),
+        }
+    }
+}
+
+impl Store {
+    /// Returns `database`, unless this kind of store ignores it.
+    pub(super) fn database_in_use(&self) -> Option<&String> {
+        match self.kind {
+            StoreKind::Postgres => self.database.as_ref(),
+            StoreKind::Embedded | StoreKind::DynamoDb | StoreKind::Redis | StoreKind::Memory => {
+                None
+            }
         }
     }
 }
@@ -121,6 +138,7 @@ pub(crate) enum StoreKind {
     Embedded,
     DynamoDb,
     Redis,
+    Postgres,
     Memory,
 }
 
@@ -128,7 +146,7 @@ impl StoreKind {
     /// Returns whether the store's claims survive a restart of this process.
     pub(super) fn is_durable(self) -> bool {
         match self {
-            Self::Embedded | Self::DynamoDb | Self::Redis => true,
+            Self::Embedded | Self::DynamoDb | Self::Redis | Self::Postgres => true,
             Self::Memory => false,
         }
     }
@@ -137,7 +155,7 @@ impl StoreKind {
     pub(super) fn is_local(self) -> bool {
         match self {
             Self::Embedded | Self::Memory => true,
-            Self::DynamoDb | Self::Redis => false,
+            Self::DynamoDb | Self::Redis | Self::Postgres => false,
         }
     }
 
@@ -145,7 +163,7 @@ impl StoreKind {
     pub(super) fn is_embedded(self) -> bool {
         match self {
             Self::Embedded => true,
-            Self::DynamoDb | Self::Redis | Self::Memory => false,
+            Self::DynamoDb | Self::Redis | Self::Postgres | Self::Memory => false,
         }
     }
 }
@@ -162,6 +180,8 @@ pub enum StoreSettings {
     DynamoDb(DynamoSettings),
     /// Redis or Valkey servers.
     Redis(RedisServers),
+    /// A PostgreSQL database.
+    Postgres(NamedDatabase),
     /// An in-memory store, which is not durable.
     Memory,
 }
@@ -182,7 +202,7 @@ impl StoreSettings {
     pub fn is_remote(&self) -> bool {
         match self {
             Self::Embedded { .. } | Self::Memory => false,
-            Self::DynamoDb(_) | Self::Redis(_) => true,
+            Self::DynamoDb(_) | Self::Redis(_) | Self::Postgres(_) => true,
         }
     }
 
@@ -190,18 +210,24 @@ impl StoreSettings {
     pub fn directory(&self) -> Option<&Path> {
         match self {
             Self::Embedded { path } => Some(path),
-            Self::DynamoDb(_) | Self::Redis(_) | Self::Memory => None,
+            Self::DynamoDb(_) | Self::Redis(_) | Self::Postgres(_) | Self::Memory => None,
         }
     }
 }
 
-/// Validates and returns the settings for the configured kind of store.
+/// Validates and returns the settings for the configured kind of store. `database` is the one that `store.database` names.
 pub(super) fn settings(
     store: &Store,
+    database: Option<NamedDatabase>,
     aws: &Aws,
     directory: &Path,
     problems: &mut Problems,
 ) -> StoreSettings {
+    let at = KeyPath::new(&["store", "database"]);
+    if store.database.is_some() && store.database_in_use().is_none() {
+        let problem = Problem::error(at.clone(), "this key is only for a store in PostgreSQL");
+        problems.add_new(problem.hint("set `kind = \"postgres\"`, or remove this key"));
+    }
     match store.kind {
         StoreKind::Embedded => StoreSettings::Embedded {
             path: data_directory(directory, store.path.as_deref()),
@@ -209,6 +235,16 @@ pub(super) fn settings(
         StoreKind::Memory => StoreSettings::Memory,
         StoreKind::DynamoDb => StoreSettings::DynamoDb(dynamodb(store, aws, directory, problems)),
         StoreKind::Redis => StoreSettings::Redis(redis(store, directory, problems)),
+        StoreKind::Postgres => {
+            if store.database.is_none() {
+                let problem = Problem::error(at, "this key is required");
+                problems.add_new(
+                    problem.hint("add [databases.NAME] with a `url`, and write that NAME here"),
+                );
+            }
+            // An unknown name is reported with the other errors of `[databases]`.
+            database.map_or(StoreSettings::Memory, StoreSettings::Postgres)
+        }
     }
 }
 

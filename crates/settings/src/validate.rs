@@ -37,7 +37,7 @@ pub(super) fn validate(mut config: Config, directory: &Path, problems: &mut Prob
         .url
         .as_deref()
         .and_then(hookgate_aws::queue_region);
-    let backend = backends::backend(config, delivers, directory, problems);
+    let backend = backends::backend(config, &worker.sections, directory, problems);
     let aws = AwsSettings {
         proxy: aws_proxy,
         ..config.aws.unchecked(queue_region, directory)

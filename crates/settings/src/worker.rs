@@ -38,6 +38,7 @@ impl WorkerSettings {
                 .chain(&sqs.url)
                 .cloned()
                 .collect(),
+            claims_database: config.store.database_in_use().cloned(),
             programs: transforms::loader(
                 config
                     .plugins

@@ -428,11 +428,11 @@ fn databases(file: &File, loader: &mut Loader<'_>) -> Vec<(String, DatabaseSetti
     databases.collect()
 }
 
-/// Returns the names of the databases in which the worker's schema is used.
+/// Returns the names of the databases in which the schema of `migrate` is used.
 fn databases_with_schema(file: &File) -> impl Iterator<Item = &String> {
     let users = file.all_destinations().map(|to| &to.section.database);
     users
-        .chain([&file.parking.database])
+        .chain([&file.parking.database, &file.claims_database])
         .chain(file.outbox.iter().map(|outbox| &outbox.database))
         .flatten()
 }

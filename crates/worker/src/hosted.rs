@@ -23,6 +23,7 @@ pub use crate::assembly::instance::WorkerInstance;
 pub use crate::assembly::plan::{RemoteQueues, WorkerPlan};
 pub use crate::config::admin::AdminEndpoint;
 pub use crate::config::coverage::RoutedSource;
+pub use crate::config::database::NamedDatabase;
 pub use crate::config::history::check_history;
 pub use crate::config::sections::{ApiUse, ParsedSections, WorkerSections};
 pub use crate::config::tenant::{KeptParts, TenantPlan};

@@ -90,6 +90,10 @@ async fn create_backends(
             store.create_table().await?;
             let _ = writeln!(out, "the table exists");
         }
+        AnyStore::Postgres(store) => {
+            let migrated = store.migrate().await.map_err(|error| error.to_string())?;
+            let _ = writeln!(out, "the claim store's schema {migrated}");
+        }
         AnyStore::Embedded(_) | AnyStore::Memory(_) | AnyStore::Redis(_) => {}
     }
     match backends.queue() {

@@ -27,6 +27,7 @@ mod facts;
 mod genuine;
 mod model;
 mod plugins;
+mod postgres;
 mod presets;
 mod providers;
 mod redis;

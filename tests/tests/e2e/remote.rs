@@ -7,6 +7,7 @@ mod copies;
 mod letters;
 mod outage;
 mod overload;
+mod postgres;
 pub mod site;
 mod stale;
 mod story;

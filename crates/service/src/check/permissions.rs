@@ -61,7 +61,13 @@ async fn claim_store(settings: &Settings, fetched: &AwsEnvironment) -> Vec<Probl
             }
         }
         // The ordinary check has reported any error.
-        Ok(AnyStore::DynamoDb(_) | AnyStore::Embedded(_) | AnyStore::Memory(_)) | Err(_) => {}
+        Ok(
+            AnyStore::DynamoDb(_)
+            | AnyStore::Postgres(_)
+            | AnyStore::Embedded(_)
+            | AnyStore::Memory(_),
+        )
+        | Err(_) => {}
     }
     probes.problems(&KeyPath::new(&["store"]))
 }

@@ -189,3 +189,40 @@ fn the_scope_of_limits_is_global_and_a_fleet_needs_a_shared_parking_store() {
     let problems = own.load().unwrap_err().to_string();
     assert!(problems.contains("move it to [limits]"), "{problems}");
 }
+
+#[test]
+fn a_store_in_postgres_needs_a_database_that_is_defined() {
+    let main = "[databases.main]\nurl = \"postgres://localhost/hookgate\"\n";
+    for (store, databases, expected) in [
+        ("kind = \"postgres\"", "", "this key is required"),
+        (
+            "kind = \"postgres\"\ndatabase = \"mian\"",
+            main,
+            "there is no such database",
+        ),
+        (
+            "database = \"main\"",
+            main,
+            "only for a store in PostgreSQL",
+        ),
+    ] {
+        let report = World::with_config(&format!("[store]\n{store}\n{databases}")).report();
+        assert!(report.contains(expected), "{report}");
+    }
+}
+
+#[test]
+fn a_worker_needs_the_secrets_of_the_claim_stores_database_only_if_it_uses_that_database() {
+    let text =
+        "[store]\nkind = \"postgres\"\ndatabase = \"main\"\n[databases.main]\nurl = \"env:URL\"\n";
+    for (parking, role, needs_url) in [
+        ("", Role::Gateway, true),
+        ("", Role::Worker, false),
+        ("[parking]\ndatabase = \"main\"\n", Role::Worker, true),
+    ] {
+        let loaded = World::with_config(&format!("{text}{parking}")).load();
+        let settings = loaded.unwrap().for_role(role).settings;
+        let has_url = settings.secrets().any(|at| at.to_string().contains("URL"));
+        assert_eq!(has_url, needs_url, "{role:?} {parking}");
+    }
+}

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use hookgate_ingest::pipeline::Timing;
 use hookgate_ingest::pressure;
+use hookgate_worker::hosted::WorkerSections;
 
 use crate::policy::MAX_LEASE;
 use crate::problem::{KeyPath, Problem, Problems};
@@ -14,7 +15,7 @@ use crate::{Config, listen, queue, store};
 
 pub(super) fn backend(
     config: &Config,
-    delivers: bool,
+    sections: &WorkerSections,
     directory: &Path,
     problems: &mut Problems,
 ) -> BackendSettings {
@@ -51,7 +52,13 @@ pub(super) fn backend(
         problems.add_new(Problem::warning(KeyPath::new(&[section, "path"]), message));
     }
     BackendSettings {
-        store: store::settings(&config.store, &config.aws, directory, problems),
+        store: store::settings(
+            store,
+            sections.claims_database(),
+            &config.aws,
+            directory,
+            problems,
+        ),
         queue: queue::settings(
             &config.queue,
             config.store.kind,
@@ -59,7 +66,7 @@ pub(super) fn backend(
             directory,
             problems,
         ),
-        policy: listen::policy(config, delivers, problems),
+        policy: listen::policy(config, sections.delivers(), problems),
     }
 }
 

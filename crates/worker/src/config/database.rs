@@ -1,16 +1,62 @@
 //! Converts a `[databases.NAME]` section to settings. Messages never include the URL, which may contain a password.
 
+use std::fmt;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use hookgate_config::problem::{KeyPath, Problem, nearest_of_few};
-use hookgate_config::secret::{ProcessEnvironment, SecretRef};
+use hookgate_config::secret::{Environment, ProcessEnvironment, SecretRef};
 use hookgate_delivery::processed;
 use hookgate_history::Location;
 use hookgate_postgres::{DatabaseSettings, schema_name};
 
 use super::file::{Database, File, Horizon};
-use super::loader::Loader;
+use super::loader::{Loader, SecretSource};
 use crate::config::bounds;
+
+/// A `[databases.NAME]` section that the gateway uses, before its secrets are read.
+#[derive(Clone, PartialEq, Eq)]
+pub struct NamedDatabase {
+    name: String,
+    section: Database,
+    directory: PathBuf,
+    references: Vec<SecretRef>,
+}
+
+/// Omits the URL, which may contain a password.
+impl fmt::Debug for NamedDatabase {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("NamedDatabase")
+            .field("name", &self.name)
+            .finish_non_exhaustive()
+    }
+}
+
+impl NamedDatabase {
+    pub(super) fn find(file: &File, name: &str, directory: &Path) -> Option<Self> {
+        let section = file.databases.get(name)?;
+        let references = section.references().map(|secret| secret.below(directory));
+        Some(Self {
+            name: name.to_owned(),
+            section: section.clone(),
+            directory: directory.to_owned(),
+            references: references.collect(),
+        })
+    }
+
+    /// Returns the references to the URL and the password.
+    pub fn references(&self) -> &[SecretRef] {
+        &self.references
+    }
+
+    /// Reads the secrets, and returns the settings or the first error.
+    pub fn settings(&self, environment: &dyn Environment) -> Result<DatabaseSettings, String> {
+        let mut loader = Loader::new(&self.directory, SecretSource::Given(environment));
+        let settings = connection(&self.name, &self.section, &mut loader);
+        let settings = settings.filter(|_| loader.first_error.is_none());
+        settings.ok_or_else(|| loader.first_error.unwrap_or_default())
+    }
+}
 
 /// Reads the database called `name`. `at` is the key that refers to it, for error messages.
 pub(super) fn named(
@@ -80,6 +126,14 @@ pub(super) fn read(
     };
     let too_short = horizon.ttl_error(section.processed_ttl);
     loader.reject(at("processed_ttl"), too_short.as_deref());
+    let mut settings = connection(name, section, loader)?;
+    (settings.processed_ttl, settings.horizon) = (section.processed_ttl, horizon);
+    Some(settings)
+}
+
+/// Reads the keys of `[databases.NAME]` that are needed to connect.
+fn connection(name: &str, section: &Database, loader: &mut Loader<'_>) -> Option<DatabaseSettings> {
+    let at = |key| KeyPath::new(&["databases", name, key]);
     loader.reject(
         at("max_connections"),
         bounds::connections(section.max_connections),
@@ -100,7 +154,6 @@ pub(super) fn read(
     }
     settings.schema = schema?;
     settings.max_connections = section.max_connections.min(bounds::MAX_CONNECTIONS);
-    (settings.processed_ttl, settings.horizon) = (section.processed_ttl, horizon);
     Some(settings)
 }
 

@@ -58,6 +58,9 @@ pub(super) struct File {
     /// The URLs of the SQS queues in `hookgate.toml`.
     #[serde(skip)]
     pub gateway_queues: Vec<String>,
+    /// The name of the claim store's database in `hookgate.toml`.
+    #[serde(skip)]
+    pub claims_database: Option<String>,
 }
 
 impl File {
@@ -117,11 +120,27 @@ impl File {
         let destination_references = self
             .all_destinations()
             .flat_map(|declared| declared.section.references());
-        let database_references = self.databases.values().flat_map(Database::references);
+        let database_references = self
+            .databases
+            .iter()
+            .filter(|(name, _)| !self.has_only_claims(name))
+            .flat_map(|(_, database)| database.references());
         destination_references
             .chain(database_references)
             .map(|secret| secret.below(directory))
             .collect()
+    }
+
+    /// Returns whether only the claim store uses the database `name`, so that a worker does not need its secrets.
+    fn has_only_claims(&self, name: &str) -> bool {
+        let is_named = |database: &Option<String>| database.as_deref() == Some(name);
+        let mut others = self
+            .all_destinations()
+            .map(|declared| &declared.section.database)
+            .chain([&self.parking.database])
+            .chain(self.history.iter().map(|history| &history.database))
+            .chain(self.api.iter().map(|api| &api.database));
+        is_named(&self.claims_database) && !others.any(is_named)
     }
 }
 
@@ -456,8 +475,8 @@ impl Retry {
     }
 }
 
-/// A PostgreSQL database for destinations, the parking store or the outbox.
-#[derive(Hash, Deserialize)]
+/// A PostgreSQL database for destinations, stores or the outbox.
+#[derive(Clone, PartialEq, Eq, Hash, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Database {
     /// The URL without a password, as `"postgres://USER@HOST:5432/DATABASE"`, or a secret reference to a complete
@@ -467,8 +486,8 @@ pub struct Database {
     pub password: Option<SecretRef>,
     /// The schema that contains Hookgate's tables. Each queue needs a separate schema. Default `"hookgate"`.
     pub schema: String,
-    /// The maximum size of each connection pool, up to 10000. Each destination, the parking store and a relay have
-    /// separate pools. Default 10.
+    /// The maximum size of each connection pool, up to 10000. Each destination, the claim store, the parking store
+    /// and a relay have separate pools. Default 10.
     pub max_connections: usize,
     /// The age at which rows of `processed_events`, which prevent an event from being processed twice, are deleted. It
     /// must be longer than the sum of the durations in `[horizon]`. Default `"90days"`.

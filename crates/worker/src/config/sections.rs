@@ -15,6 +15,7 @@ use hookgate_schema::{Destination, LimitScope, Route, Unmatched};
 use hookgate_template::program::ProgramLoader;
 
 use super::coverage::{self, RoutedSource};
+use super::database::NamedDatabase;
 pub use super::file::ApiUse;
 use super::file::{
     Database, File, History, Horizon, Parking, Queue, Retry, Tenant, WorkerLimits, WorkerTable,
@@ -55,6 +56,8 @@ pub struct ParsedSections {
     pub programs: Arc<dyn ProgramLoader>,
     /// The URLs of the SQS queues to which the gateway sends.
     pub queues: Vec<String>,
+    /// `store.database`, if the claim store is in PostgreSQL.
+    pub claims_database: Option<String>,
 }
 
 /// The worker's sections, before any secret is read.
@@ -100,6 +103,7 @@ impl WorkerSections {
             api: parsed.api,
             programs: Some(parsed.programs),
             gateway_queues: parsed.queues,
+            claims_database: parsed.claims_database,
             ..File::default()
         };
         Self {
@@ -167,6 +171,10 @@ impl WorkerSections {
         self.build(&mut loader);
         history::read(&self.file, &mut loader);
         control_location(&self.file, &mut loader);
+        if let Some(name) = &self.file.claims_database {
+            let at = KeyPath::new(&["store", "database"]);
+            database::named(&self.file, name, at, &mut loader);
+        }
         let routes = routes::read(&self.file, &mut loader);
         let is_valid = loader.first_error.is_none();
         let mut problems = loader.into_problems();
@@ -227,6 +235,12 @@ impl WorkerSections {
     /// Returns a note if an HTTP destination ignores a proxy in the environment.
     pub fn ignored_proxy(&self) -> Option<Problem> {
         ignored_proxy(&self.file)
+    }
+
+    /// Returns the claim store's database, if it has one that is defined.
+    pub fn claims_database(&self) -> Option<NamedDatabase> {
+        let name = self.file.claims_database.as_ref()?;
+        NamedDatabase::find(&self.file, name, &self.directory)
     }
 
     /// Returns the references to the secrets of all databases.

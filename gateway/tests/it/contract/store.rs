@@ -666,4 +666,12 @@ macro_rules! claim_store {
     );)*};
 }
 
-claim_store!(memory, embedded, redis, redis_cluster, dynamodb);
+claim_store!(
+    memory,
+    embedded,
+    redis,
+    redis_cluster,
+    dynamodb,
+    postgres,
+    pgbouncer
+);

@@ -10,6 +10,7 @@ use aws_sdk_sqs::config::{Credentials, SharedCredentialsProvider};
 use aws_sdk_sqs::types::{DeleteMessageBatchRequestEntry, MessageSystemAttributeName};
 use hookgate_aws::{self as aws, AwsSettings};
 use hookgate_backends::aws::Aws;
+use hookgate_backends::postgres::Postgres;
 use hookgate_backends::proxy::{FaultProxy, Plan, Protocol};
 use hookgate_backends::redis::{Redis, RedisCluster};
 use hookgate_tests::assert::assert_contains;
@@ -36,13 +37,20 @@ pub enum StoreKind {
     Redis,
     /// A three-node Redis cluster.
     RedisCluster,
+    /// A schema on the shared PostgreSQL server.
+    Postgres,
 }
 
 impl StoreKind {
     /// Every kind of claim store.
-    pub const ALL: [Self; 3] = [Self::DynamoDb, Self::Redis, Self::RedisCluster];
+    pub const ALL: [Self; 4] = [
+        Self::DynamoDb,
+        Self::Redis,
+        Self::RedisCluster,
+        Self::Postgres,
+    ];
     /// The kinds that work through a proxy. A cluster does not, because it redirects clients to its nodes' own
-    /// addresses.
+    /// addresses, and the proxy does not know PostgreSQL's protocol.
     pub const PROXIED: [Self; 2] = [Self::DynamoDb, Self::Redis];
 }
 
@@ -99,6 +107,7 @@ impl Proxies {
                 .aws
                 .set(CALLS.into_iter().fold(plan, Plan::for_operation)),
             StoreKind::Redis | StoreKind::RedisCluster => self.redis.set(plan),
+            StoreKind::Postgres => panic!("PostgreSQL has no proxy"),
         }
     }
 
@@ -195,7 +204,7 @@ impl RemoteSite {
     pub fn direct(&self) -> Endpoints {
         let redis = match self.kind {
             StoreKind::RedisCluster => cluster().url(),
-            StoreKind::DynamoDb | StoreKind::Redis => redis().url(),
+            StoreKind::DynamoDb | StoreKind::Redis | StoreKind::Postgres => redis().url(),
         };
         Endpoints {
             aws: format!("http://{}", self.aws),
@@ -225,6 +234,11 @@ impl RemoteSite {
                 endpoints.redis,
                 self.kind == StoreKind::RedisCluster,
                 self.account,
+            ),
+            StoreKind::Postgres => format!(
+                "[store]\nkind = \"postgres\"\ndatabase = \"main\"\n[databases.main]\nurl = \"{}\"\nschema = \"{}\"\n",
+                Postgres::shared().url("postgres"),
+                self.tenant(),
             ),
         };
         let backends = format!(

@@ -1,0 +1,36 @@
+//! Deletes expired claims. This only frees space, because every statement checks the expiry itself.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::time::sleep;
+use tokio_util::task::AbortOnDropHandle;
+
+use crate::client::Client;
+use crate::statements::DELETE_EXPIRED;
+
+const LOG_TARGET: &str = "hookgate::store::postgres";
+
+/// The time between checks while nothing has expired.
+const INTERVAL: Duration = Duration::from_mins(5);
+
+/// The time between two deletions, which spreads the claims of an hour over some time.
+const PAUSE: Duration = Duration::from_millis(100);
+
+/// Starts the task. Several gateways can run it at once, because each skips the rows that another has locked.
+pub(crate) fn start(client: &Arc<Client>) -> AbortOnDropHandle<()> {
+    let client = Arc::clone(client);
+    AbortOnDropHandle::new(tokio::spawn(async move {
+        loop {
+            let wait = match client.execute(DELETE_EXPIRED, &[]).await {
+                Ok(deleted) if deleted.is_empty() => INTERVAL,
+                Ok(_) => PAUSE,
+                Err(error) => {
+                    tracing::warn!(target: LOG_TARGET, "cannot delete expired claims: {error}");
+                    INTERVAL
+                }
+            };
+            sleep(wait).await;
+        }
+    }))
+}
