@@ -63,7 +63,7 @@ convert_states!(State => EventState, EventState => State);
 #[into_params(parameter_in = Query)]
 pub struct EventFilter {
     /// Without a tenant in the path: the tenant's name. It need not exist any more.
-    tenant: Option<String>,
+    pub(super) tenant: Option<String>,
     /// The name of the source. `*` matches any text.
     source: Option<String>,
     /// The event type. `*` matches any text.

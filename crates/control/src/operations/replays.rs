@@ -234,6 +234,13 @@ impl TenantReplays<'_> {
     pub fn request(&mut self, settings: ReplaySettings) -> ApiResult<ReplayRequest> {
         let scope = self.scope;
         let rate = settings.rate.map_or(RATE, |rate| rate.per_second);
+        let tenants = scope.only().zip(settings.filter.tenant.as_deref());
+        if tenants.is_some_and(|(own, named)| own != named) {
+            return Err(ApiError::invalid(
+                "filter.tenant",
+                "a tenant's job cannot select the events of another tenant",
+            ));
+        }
         let filter = settings.filter.restrict_to(scope, self.now)?;
         let to = settings.to.map(|name| scope.named_destination("to", &name));
         let to = to.transpose()?.or_else(|| filter.destination.clone());

@@ -99,11 +99,11 @@ async fn commands_print_the_same_locally_and_through_the_api() {
         );
     }
     send(&fixture.gateway, "acme", "a2").await;
-    until("the second event is parked", async || {
+    until("the second event waits behind the first", async || {
         laptop
-            .run("history search --state parked", 0)
+            .run("history search --state waiting", 0)
             .await
-            .contains("3 events")
+            .contains("1 event")
     })
     .await;
     for (command, code) in [
