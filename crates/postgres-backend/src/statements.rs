@@ -84,7 +84,7 @@ pub(crate) const DELETE_EXPIRED: &str = "
             ORDER BY expiry_hour LIMIT 5000 FOR UPDATE SKIP LOCKED
         )) RETURNING true
     )
-    SELECT FROM deleted LIMIT 1";
+    SELECT true FROM deleted LIMIT 1";
 
 /// Returns the settings that decide whether a commit can fail or be lost. Subscribers of logical replication are not standbys.
 pub(crate) const SERVER_SETTINGS: &str = "

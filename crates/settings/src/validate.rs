@@ -29,7 +29,6 @@ pub(super) fn validate(mut config: Config, directory: &Path, problems: &mut Prob
     let aws_proxy = super::proxy::read("aws", config.aws.proxy.as_deref(), directory, problems);
     let worker = WorkerSettings::take(&mut config, directory, aws_proxy.clone());
     let config = &config;
-    let delivers = worker.sections.delivers();
     positive(config, problems);
     let queue_region = config
         .queue
