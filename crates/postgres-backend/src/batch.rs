@@ -8,7 +8,7 @@ use std::sync::Arc;
 use hookgate_backend::store::StoreError;
 use tokio::sync::{Semaphore, mpsc, oneshot};
 
-use crate::client::{Client, Reply};
+use crate::client::{Client, Reply, interrupted};
 
 /// The maximum number of calls in one statement, and of calls that are queued for the next one.
 const MAX_CALLS: usize = 256;
@@ -49,12 +49,7 @@ impl Batcher {
         let (sender, reply) = oneshot::channel();
         // If this fails, `sender` is dropped, which is reported below.
         let _ = self.0.send((row, sender)).await;
-        let stopped = |_| {
-            Err(StoreError::Ambiguous(
-                "the statement was interrupted".into(),
-            ))
-        };
-        reply.await.unwrap_or_else(stopped)
+        reply.await.unwrap_or_else(|_| Err(interrupted()))
     }
 }
 

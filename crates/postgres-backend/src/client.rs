@@ -19,6 +19,9 @@ use crate::{row, statements};
 /// sooner, but a server that is merely slow should not also have to accept new connections.
 const STATEMENT_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// The time after which the kernel stops resending a statement, so that it cannot arrive long after its caller gave up.
+const TCP_USER_TIMEOUT: Duration = Duration::from_secs(2);
+
 /// The result of a batched statement for one key.
 pub(crate) struct Reply {
     /// The database's time, in milliseconds since the Unix epoch.
@@ -47,7 +50,10 @@ pub(crate) struct Client {
 }
 
 impl Client {
-    pub(crate) fn new(settings: DatabaseSettings, skew: Arc<ClockSkew>) -> Self {
+    pub(crate) fn new(mut settings: DatabaseSettings, skew: Arc<ClockSkew>) -> Self {
+        for host in &mut settings.hosts {
+            host.tcp_user_timeout(TCP_USER_TIMEOUT);
+        }
         Self {
             database: Database::needing(settings, RequiredVersion::Claims),
             skew,
@@ -64,14 +70,18 @@ impl Client {
         self.database.sql(&[statements::PREFIX, statement].concat())
     }
 
-    /// Runs one of the [`statements`] on the next free connection.
+    /// Runs one of the [`statements`] on the next free connection. The statement has a task of its own, because
+    /// interrupting it when the caller gives up would close the pool's connections.
     pub(crate) async fn execute(
-        &self,
+        self: &Arc<Self>,
         statement: &str,
-        input: &[String],
+        input: Vec<String>,
     ) -> Result<Vec<Row>, StoreError> {
         let connection = self.connection().await?;
-        self.run(connection, &self.sql(statement), input).await
+        let sql = self.sql(statement);
+        let client = Arc::clone(self);
+        let task = tokio::spawn(async move { client.run(connection, &sql, &input).await });
+        task.await.unwrap_or_else(|_| Err(interrupted()))
     }
 
     /// Runs a complete statement. If it returns the column `now`, the clock skew is measured.
@@ -107,6 +117,11 @@ impl Client {
         }
         Ok(rows)
     }
+}
+
+/// Returns the error for a statement whose task has ended without a result.
+pub(crate) fn interrupted() -> StoreError {
+    StoreError::Ambiguous("the statement was interrupted".into())
 }
 
 /// Returns whether the server has rolled the statement back. A fatal error or a lost connection (class 08, which a pooler

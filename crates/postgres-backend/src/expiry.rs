@@ -22,7 +22,7 @@ pub(crate) fn start(client: &Arc<Client>) -> AbortOnDropHandle<()> {
     let client = Arc::clone(client);
     AbortOnDropHandle::new(tokio::spawn(async move {
         loop {
-            let wait = match client.execute(DELETE_EXPIRED, &[]).await {
+            let wait = match client.execute(DELETE_EXPIRED, Vec::new()).await {
                 Ok(deleted) if deleted.is_empty() => INTERVAL,
                 Ok(_) => PAUSE,
                 Err(error) => {

@@ -1,5 +1,7 @@
 //! Checks that the role can use the table, and that the server keeps the commits that it acknowledges.
 
+use std::sync::Arc;
+
 use hookgate_backend::inspect::Finding;
 
 use crate::client::Client;
@@ -7,11 +9,11 @@ use crate::statements::SERVER_SETTINGS;
 
 const CONSEQUENCE: &str = "and a further delivery of such an event is then queued again";
 
-pub(crate) async fn findings(client: &Client) -> Vec<Finding> {
+pub(crate) async fn findings(client: &Arc<Client>) -> Vec<Finding> {
     if let Err(failure) = client.database.check(&["claims"]).await {
         return vec![unusable(&failure.to_string())];
     }
-    let rows = match client.execute(SERVER_SETTINGS, &[]).await {
+    let rows = match client.execute(SERVER_SETTINGS, Vec::new()).await {
         Ok(rows) => rows,
         Err(error) => return vec![unusable(&error.to_string())],
     };

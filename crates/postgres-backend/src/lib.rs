@@ -68,8 +68,8 @@ impl PostgresStore {
 
     /// Writes `claim` if the record is still `seen`, and returns whether it was.
     async fn replace(&self, key: &str, seen: &Claim, claim: &Claim) -> Result<bool, StoreError> {
-        let rows = [row::encode(key, seen), row::encode(key, claim)];
-        let written = self.client.execute(statements::REPLACE, &rows).await?;
+        let rows = vec![row::encode(key, seen), row::encode(key, claim)];
+        let written = self.client.execute(statements::REPLACE, rows).await?;
         Ok(!written.is_empty())
     }
 
@@ -114,7 +114,7 @@ impl ClaimStore for PostgresStore {
             Release::EndLease => statements::END_LEASE,
         };
         let row = json!({ "key": key, "token": token }).to_string();
-        self.client.execute(statement, &[row]).await?;
+        self.client.execute(statement, vec![row]).await?;
         Ok(())
     }
 
@@ -142,7 +142,7 @@ impl ScanClaims for PostgresStore {
         let after = cursor.unwrap_or_else(|| HASHED_KEY_PREFIX.to_owned());
         let statement = format!("{} LIMIT {PAGE_SIZE}", statements::SCAN);
         let row = json!({ "key": after }).to_string();
-        let rows = self.client.execute(&statement, &[row]).await?;
+        let rows = self.client.execute(&statement, vec![row]).await?;
         let unexpired = rows.iter().filter(|row| row.get("is_unexpired"));
         let claims = unexpired.map(|row| ScannedClaim {
             key: row.get("key"),

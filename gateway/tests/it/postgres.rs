@@ -132,6 +132,27 @@ async fn each_new_or_released_claim_has_one_owner_among_gateways() {
 }
 
 #[tokio::test]
+async fn a_slow_release_completes_after_its_caller_has_given_up() {
+    let (sql, _) = migrated().await;
+    let bench = PostgresBench::at(&sql.url);
+    let request = long_lease_request("t.s.a");
+    bench.expect_grant(&request).await;
+    let blocker = Postgres::shared().connect(&sql.name).await.unwrap();
+    blocker
+        .query("BEGIN; SELECT FROM hookgate.claims FOR UPDATE")
+        .await;
+    let waiting = "SELECT count(*) FROM pg_stat_activity WHERE datname = current_database() AND wait_event_type = 'Lock'";
+    tokio::select! {
+        result = bench.store.release(&request.key, request.token, Release::Delete) => panic!("{result:?}"),
+        () = until(&sql, waiting, "1") => {}
+    }
+    // A cancellation would be sent in the meantime.
+    assert!(bench.lookup(&request.key).await.is_some());
+    blocker.query("COMMIT").await;
+    until(&sql, "SELECT count(*) FROM hookgate.claims", "0").await;
+}
+
+#[tokio::test]
 async fn a_record_keeps_any_text() {
     let bench = direct().await;
     let text = "\0 \\u0000 '\"{,}\\ ü 😀";
