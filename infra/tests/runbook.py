@@ -241,7 +241,7 @@ def replaying_a_week():
     shop.answer = lambda event: 400
     sent = {f"week{number}": orders(f"week{number}", 5) for number in range(20)}
     until_parked(100)
-    assert "100 events" in book.type("--dry-run")
+    assert "100 events" in book.type("--total-rate 50 --dry-run")
     shop.repair()
     book.type("--key", KEY="acme.orders.week0")
     assert [customer for customer in sent if shop.ids(customer)] == ["week0"]
@@ -254,12 +254,12 @@ def replaying_a_week():
         return 204
 
     shop.answer = hold
-    replay = book.start("a week of refusals")
+    replay = book.start("a week of rejections")
     assert "retrying 95 events of 19 keys\n" in replay.stderr and is_called.wait(60)
     book.type("parked stop")
     may_answer.set()
     assert "0 of 19 keys unparked" in replay.communicate(timeout=60)[0]
-    assert "19 of 19 keys unparked" in book.type("a week of refusals")
+    assert "19 of 19 keys unparked" in book.type("a week of rejections")
     for customer, ids in sent.items():
         shop.expect(customer, ids)
 
