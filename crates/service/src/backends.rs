@@ -91,7 +91,7 @@ pub enum BackendOpenError {
     #[error("store.redis: {0}")]
     Secret(String),
     /// A secret of the claim store's database could not be used.
-    #[error("store.database: {0}")]
+    #[error("{0}")]
     Database(String),
     /// The claim store cannot hold the queue.
     #[error(
