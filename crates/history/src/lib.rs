@@ -49,6 +49,7 @@ pub use store::HistoryStore;
 pub use store::activity::{Activity, EndpointHealth, Period};
 pub use store::gaps::Gap;
 pub use store::partitions::Maintenance;
+pub use store::payloads::Payloads;
 pub use store::rejections::RejectionFilter;
 pub use store::replays::ReplayFailure;
 pub use store::replays::items::{ItemChanges, LeaseStatus, ReplayItem, ReplayLease};

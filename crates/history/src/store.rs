@@ -5,7 +5,7 @@ mod erase;
 pub(crate) mod gaps;
 mod notifications;
 pub(crate) mod partitions;
-mod payloads;
+pub(crate) mod payloads;
 mod ranges;
 pub(crate) mod rejections;
 mod relocate;

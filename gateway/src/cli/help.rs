@@ -331,7 +331,7 @@ Examples:
 
 Exit codes:
   0   success, even if no event matches
-  1   the history cannot be read, or the output cannot be written
+  1   the history cannot be read, a payload is damaged, or the output cannot be written
   78  configuration error";
 
 pub(super) const REPLAYS: &str = "\

@@ -1,9 +1,8 @@
 //! Searches a tenant's events. Ids, keys and the fields in `search` have indexes. Other text is found by reading the events.
 
-use std::collections::HashMap;
 use std::time::Duration;
 
-use hookgate_history::{EventSummary, Filter, HistoryStore, MAX_PAGE, Order, Page};
+use hookgate_history::{EventSummary, Filter, HistoryStore, MAX_PAGE, Order, Page, Payloads};
 use hookgate_message::Received;
 use hookgate_process::clock::Clock;
 use hookgate_schema::api::Timestamp;
@@ -46,6 +45,9 @@ pub(crate) struct EventList {
     gaps: Vec<Gap>,
     /// The time before which events are no longer kept, if the period of this page reaches past it.
     removed_before: Option<Timestamp>,
+    /// With `requests=true`, the `delivery` of each item whose stored request is damaged. Missing if there are none.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    damaged: Vec<String>,
     /// Set if the page was searched for text.
     #[serde(skip_serializing_if = "Option::is_none")]
     scan: Option<TextScan>,
@@ -252,10 +254,10 @@ pub(crate) fn search(
     let visible = scope.visible();
     let mut payloads = match options.requests {
         Some(true) => store.payloads(&page.limit_to_batch())?,
-        _ => HashMap::new(),
+        _ => Payloads::default(),
     };
     let convert = |event: EventSummary| Event {
-        request: payloads.remove(&event.delivery).map(Into::into),
+        request: payloads.intact.remove(&event.delivery).map(Into::into),
         ..Event::new(event, visible.as_deref())
     };
     Ok(EventList {
@@ -263,6 +265,7 @@ pub(crate) fn search(
         removed_before: page.removed.map(|period| Timestamp(period.before)),
         next: page.next.map(|next| next.to_string()),
         gaps,
+        damaged: payloads.damaged.iter().map(Uuid::to_string).collect(),
         scan,
         warnings,
     })

@@ -1,6 +1,6 @@
 //! Reads the payloads of several events at once, and adds those of large events.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use hookgate_message::{Message, Received};
 use uuid::Uuid;
@@ -11,6 +11,15 @@ use crate::database::{Access, Row, Scope, Value, parameter_list, row};
 use crate::error::{HistoryError, Result};
 use crate::key;
 use crate::payload::{self, Encoder, Payload};
+
+/// The payloads of several events, by delivery id. An event whose payload is not stored is in neither field.
+#[derive(Default)]
+pub struct Payloads {
+    /// The payloads that could be read.
+    pub intact: HashMap<Uuid, Payload>,
+    /// The events whose payloads are damaged.
+    pub damaged: BTreeSet<Uuid>,
+}
 
 impl HistoryStore {
     /// Returns `columns` of the payloads of these events. There may be up to [`MAX_PAGE`](crate::MAX_PAGE) of them.
@@ -80,11 +89,21 @@ impl HistoryStore {
     }
 
     /// Returns the payloads of these events, without signatures.
-    pub fn payloads(&mut self, events: &[Uuid]) -> Result<HashMap<Uuid, Payload>> {
-        let rows = self.payload_rows("event, payload", events)?;
-        rows.iter()
-            .map(|row| Ok((row.key(0)?, payload::decode(row.bytes(1)?)?.0)))
-            .collect()
+    pub fn payloads(&mut self, events: &[Uuid]) -> Result<Payloads> {
+        let mut payloads = Payloads::default();
+        for row in self.payload_rows("event, payload", events)? {
+            let event = row.key(0)?;
+            if let Some((payload, _)) = row
+                .bytes(1)
+                .ok()
+                .and_then(|stored| payload::decode(stored).ok())
+            {
+                payloads.intact.insert(event, payload);
+            } else {
+                payloads.damaged.insert(event);
+            }
+        }
+        Ok(payloads)
     }
 
     /// Returns the messages of these events as they were queued, with their kept signatures. They must not be shown. A

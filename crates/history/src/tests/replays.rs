@@ -127,7 +127,7 @@ contract! {
         let keys: Vec<_> = events.iter().chain([&private]).map(|event| event.delivery).collect();
         assert_eq!(store.messages(&keys).unwrap(), events.iter().map(|event| (event.delivery, event.message())).collect());
         assert_eq!(store.count_payloads(&keys).unwrap(), 3);
-        assert_eq!(store.payloads(&keys).unwrap()[&keys[0]].headers, [("x-proof".to_owned(), "***".to_owned())]);
+        assert_eq!(store.payloads(&keys).unwrap().intact[&keys[0]].headers, [("x-proof".to_owned(), "***".to_owned())]);
     }
 
     fn a_recorder_upgrades_version_1_and_keeps_its_events(site) {

@@ -117,7 +117,7 @@ contract! {
         store.write(&[event.record(), event.step(1, Failed, "app", "got of-a-proxy")]).unwrap();
         let timeline = timelines(&mut store, "a").remove(0);
         assert_eq!(timeline.entries[2].detail, "got ***");
-        let exported = store.payloads(&[event.delivery]).unwrap().remove(&event.delivery);
+        let exported = store.payloads(&[event.delivery]).unwrap().intact.remove(&event.delivery);
         assert_eq!(exported, timeline.payload);
         assert_eq!(exported.unwrap().request, "POST /in/acme/orders?token=***&page=2");
         assert_eq!(store.messages(&[event.delivery]).unwrap()[&event.delivery], event.message());

@@ -1,9 +1,7 @@
 //! The operations of the `history` commands, on a store that this process has opened or through the management API.
 
-use std::collections::HashMap;
-
 use hookgate_history::{
-    Filter, Gap, HistoryStore, MAX_TIMELINES, Order, Page, Payload, RemovedPeriod, Replay,
+    Filter, Gap, HistoryStore, MAX_TIMELINES, Order, Page, Payloads, RemovedPeriod, Replay,
     ReplayFailure, ReplayRequest, Timeline,
 };
 use hookgate_process::clock::{Clock as _, SystemClock};
@@ -48,7 +46,7 @@ impl History {
         filter: &Filter,
         after: Option<Uuid>,
         limit: usize,
-    ) -> Result<(Page, HashMap<Uuid, Payload>)> {
+    ) -> Result<(Page, Payloads)> {
         match self {
             Self::Local(store) => {
                 let mut page = store.search(filter, Order::OldestFirst, after, limit)?;

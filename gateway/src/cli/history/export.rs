@@ -2,7 +2,7 @@
 
 use std::io::{self, BufWriter, Write};
 
-use hookgate_history::{EventSummary, MAX_PAGE, Payload};
+use hookgate_history::{EventSummary, HistoryError, MAX_PAGE, Payload};
 use hookgate_message::escape;
 use serde::Serialize;
 
@@ -29,6 +29,7 @@ pub(super) fn run(
     let mut out = BufWriter::new(out);
     let mut progress = Progress::new(err);
     let mut exported = 0;
+    let mut damaged = Vec::new();
     let mut after = None;
     let mut limit = MAX_PAGE;
     loop {
@@ -36,11 +37,12 @@ pub(super) fn run(
         for event in &page.events {
             let line = serde_json::to_string(&ExportedEvent {
                 event,
-                payload: payloads.get(&event.delivery),
+                payload: payloads.intact.get(&event.delivery),
             });
             writeln!(out, "{}", escape::line(&line.map_err(io::Error::from)?))?;
         }
         out.flush()?;
+        damaged.extend(payloads.damaged);
         exported += page.events.len() as u64;
         progress.show(|| format!("{} exported so far", count(exported, "event")));
         // Large bodies end a page early, and the events after them would be searched for in vain.
@@ -54,5 +56,19 @@ pub(super) fn run(
     writeln!(err, "exported {}", count(exported, "event"))?;
     let (gaps, removed) = history.omissions(&filter)?;
     filter::warn_of_retention(removed, &filter, err)?;
-    Ok(warn_of_gaps(&gaps, err)?)
+    warn_of_gaps(&gaps, err)?;
+    for delivery in &damaged {
+        writeln!(
+            err,
+            "warning: the payload of delivery {delivery} is damaged"
+        )?;
+    }
+    if damaged.is_empty() {
+        return Ok(());
+    }
+    Err(AdminClientError::other(format!(
+        "the export lacks {}, because {}",
+        count(damaged.len() as u64, "payload"),
+        HistoryError::Damaged
+    )))
 }

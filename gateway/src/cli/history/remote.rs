@@ -2,11 +2,11 @@
 
 mod convert;
 
-use std::collections::HashMap;
+use std::collections::BTreeSet;
 
 use hookgate_control::{self as api, GapList, ReplayPreview, TimelineList};
 use hookgate_history::{
-    Filter, Gap, MAX_PAGE, Order, Page, Payload, RemovedPeriod, Replay, ReplayFailure,
+    Filter, Gap, MAX_PAGE, Order, Page, Payloads, RemovedPeriod, Replay, ReplayFailure,
     ReplayRequest, Timeline,
 };
 use http::{Method, StatusCode};
@@ -25,6 +25,8 @@ pub(super) struct RemoteHistory(pub ApiClient);
 struct SearchPage {
     items: Vec<api::Event>,
     next: Option<Uuid>,
+    #[serde(default)]
+    damaged: BTreeSet<Uuid>,
     #[serde(flatten)]
     omissions: GapList,
 }
@@ -70,7 +72,7 @@ impl RemoteHistory {
         order: Order,
         (after, limit): (Option<Uuid>, usize),
         has_payloads: bool,
-    ) -> Result<(Page, HashMap<Uuid, Payload>)> {
+    ) -> Result<(Page, Payloads)> {
         let mut query = parameters(filter);
         query.extend([
             ("after", after.map(|after| after.to_string())),
@@ -84,13 +86,18 @@ impl RemoteHistory {
         let found: SearchPage = self
             .0
             .read(&with_query(&self.0.scoped(None, "events")?, query))?;
-        let mut payloads = HashMap::new();
+        let mut payloads = Payloads {
+            damaged: found.damaged,
+            ..Payloads::default()
+        };
         let mut events = Vec::new();
         for mut event in found.items {
             let request = event.request.take();
             let event = convert::event(event)?;
             if let Some(request) = request {
-                payloads.insert(event.delivery, convert::payload(request)?);
+                payloads
+                    .intact
+                    .insert(event.delivery, convert::payload(request)?);
             }
             events.push(event);
         }

@@ -1,5 +1,7 @@
 //! Tests the operating commands through the API, from a directory without a configuration.
 
+use hookgate_tests::assert::assert_contains;
+
 use super::*;
 
 /// A gateway with two tenants, of which each has the parked event `a1` and the rejected delivery `x1`.
@@ -127,6 +129,47 @@ async fn commands_print_the_same_locally_and_through_the_api() {
             "{command}"
         );
     }
+}
+
+#[tokio::test]
+async fn an_export_continues_after_a_damaged_payload_and_reports_it() {
+    let fixture = Fixture::start().await;
+    let history = fixture.site.path().join("history");
+    let partition = std::fs::read_dir(history)
+        .unwrap()
+        .map(|entry| entry.unwrap().path())
+        .find(|path| {
+            path.extension() == Some("sqlite".as_ref()) && !path.ends_with("catalog.sqlite")
+        })
+        .unwrap();
+    let damage =
+        "UPDATE payloads SET payload = x'00' WHERE event = (SELECT min(event) FROM payloads)";
+    let connection = rusqlite::Connection::open(partition).unwrap();
+    assert_eq!(connection.execute(damage, []).unwrap(), 1);
+
+    let exported = fixture.site.run("history export", 1).await;
+    let events: Vec<Value> = exported
+        .lines()
+        .filter_map(|line| serde_json::from_str(line).ok())
+        .collect();
+    let [damaged, intact] = &events[..] else {
+        panic!("{exported}")
+    };
+    assert_eq!(damaged["payload"], Value::Null);
+    assert_eq!(intact["payload"]["request"], "POST /in/globex/orders");
+    let delivery = damaged["delivery"].as_str().unwrap();
+    assert_contains(
+        &exported,
+        &format!("the payload of delivery {delivery} is damaged"),
+    );
+    assert_eq!(
+        fixture.laptop(ADMIN).run("history export", 1).await,
+        exported
+    );
+
+    let page = fixture.client().get("events?requests=true").await;
+    assert_eq!(page["damaged"], json!([delivery]));
+    fixture.site.run("history export --tenant globex", 0).await;
 }
 
 #[tokio::test]
