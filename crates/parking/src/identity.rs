@@ -15,7 +15,7 @@ const PROGRESS: &str = "identity:progress";
 /// The setting that records the control store.
 pub const CONTROL: &str = "identity:control";
 
-/// The prefix of one setting for each queue that is reached with the SQS protocol.
+/// The prefix of one setting for each queue that is reached with the SQS protocol, or is in PostgreSQL.
 const QUEUE_URL: &str = "identity:url:";
 
 /// The time between attempts to record the queues in an unreachable store.
@@ -145,11 +145,15 @@ impl ParkingIdentity {
         if urls.iter().any(|url| self.urls.contains(url)) {
             return None;
         }
+        let (before, now) = self.urls.first().zip(urls.first())?;
+        let hint = if before.starts_with("postgres:") && now.starts_with("postgres:") {
+            "the queue's tables are new or belong to another installation, so the events in the previous ones are not \
+             delivered; check `queue.database`, or restore it from the database's backup"
+        } else {
+            "unless the queue has moved, give it a parking store of its own, or events can be reordered"
+        };
         Some(format!(
-            "the parking store was used with the queue {}, and not yet with {}\n\
-             hint: unless the queue has moved, give it a parking store of its own, or events can be reordered",
-            self.urls.first()?,
-            urls.first()?
+            "the parking store was used with the queue {before}, and not yet with {now}\nhint: {hint}"
         ))
     }
 }

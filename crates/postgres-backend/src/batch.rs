@@ -7,33 +7,49 @@ use std::sync::Arc;
 
 use hookgate_backend::store::StoreError;
 use tokio::sync::{Semaphore, mpsc, oneshot};
+use tokio_postgres::Row;
 
-use crate::client::{Client, Reply, interrupted};
+use crate::client::{Client, Parameter, interrupted};
 
-/// The maximum number of calls in one statement, and of calls that are queued for the next one.
-const MAX_CALLS: usize = 256;
+/// The size at which a statement takes no further calls, so that it finishes well within its timeout.
+const MAX_BYTES: usize = 4 << 20;
 
-type ReplySender = oneshot::Sender<Result<Reply, StoreError>>;
+/// One caller's input to a statement that returns one row for each call, in the same order.
+pub(crate) trait Call: Sized + Send + Sync + 'static {
+    /// The maximum number of calls in one statement, and of calls that are queued for the next one.
+    const MAX_CALLS: usize;
 
-/// A row of input, and the channel for its result.
-type BatchedCall = (String, ReplySender);
+    /// Returns the statement's parameters.
+    fn parameters(calls: &[Self]) -> Vec<Parameter<'_>>;
 
-/// Queues calls for a statement that returns one row for each row of its input, in the same order.
-pub(crate) struct Batcher(mpsc::Sender<BatchedCall>);
+    /// Returns the call's size in bytes, if it can be large.
+    fn size(&self) -> usize {
+        0
+    }
 
-impl Batcher {
+    /// Returns whether the call may no longer be sent. It then fails with [`StoreError::Refused`].
+    fn is_expired(&self) -> bool {
+        false
+    }
+}
+
+/// A call, and the channel for its result.
+type Queued<C> = (C, oneshot::Sender<Result<Row, StoreError>>);
+
+/// Queues the calls of one statement.
+pub(crate) struct Batcher<C>(mpsc::Sender<Queued<C>>);
+
+impl<C: Call> Batcher<C> {
     /// Starts a task that runs up to `max_running` statements at a time, and ends when the batcher is dropped.
     pub(crate) fn start(client: &Arc<Client>, statement: &str, max_running: usize) -> Self {
-        let (sender, mut receiver) = mpsc::channel(MAX_CALLS);
+        let (sender, mut receiver) = mpsc::channel(C::MAX_CALLS);
         let client = Arc::clone(client);
-        let sql: Arc<str> = client.sql(statement).into();
+        let sql: Arc<str> = client.database.sql(statement).into();
         let permits = Arc::new(Semaphore::new(max_running));
         tokio::spawn(async move {
-            while let Ok(permit) = Arc::clone(&permits).acquire_owned().await {
-                let mut calls = Vec::new();
-                if receiver.recv_many(&mut calls, MAX_CALLS).await == 0 {
-                    return;
-                }
+            while let Ok(permit) = Arc::clone(&permits).acquire_owned().await
+                && let Some(calls) = next_batch(&mut receiver).await
+            {
                 let client = Arc::clone(&client);
                 let sql = Arc::clone(&sql);
                 tokio::spawn(async move {
@@ -45,27 +61,49 @@ impl Batcher {
         Self(sender)
     }
 
-    pub(crate) async fn call(&self, row: String) -> Result<Reply, StoreError> {
+    pub(crate) async fn call(&self, call: C) -> Result<Row, StoreError> {
         let (sender, reply) = oneshot::channel();
         // If this fails, `sender` is dropped, which is reported below.
-        let _ = self.0.send((row, sender)).await;
+        let _ = self.0.send((call, sender)).await;
         reply.await.unwrap_or_else(|_| Err(interrupted()))
     }
 }
 
-async fn run(client: &Client, sql: &str, calls: Vec<BatchedCall>) {
+async fn next_batch<C: Call>(receiver: &mut mpsc::Receiver<Queued<C>>) -> Option<Vec<Queued<C>>> {
+    let first = receiver.recv().await?;
+    let mut bytes = first.0.size();
+    let mut calls = vec![first];
+    while calls.len() < C::MAX_CALLS
+        && bytes < MAX_BYTES
+        && let Ok(next) = receiver.try_recv()
+    {
+        bytes += next.0.size();
+        calls.push(next);
+    }
+    Some(calls)
+}
+
+async fn run<C: Call>(client: &Client, sql: &str, queued: Vec<Queued<C>>) {
     let connection = client.connection().await;
-    // A claim that nobody waits for any more would only make the provider's retry wait for its lease.
-    let waiting = calls.into_iter().filter(|(_, reply)| !reply.is_closed());
-    let (input, replies): (Vec<_>, Vec<_>) = waiting.unzip();
+    let mut calls = Vec::with_capacity(queued.len());
+    let mut replies = Vec::with_capacity(queued.len());
+    for (call, reply) in queued {
+        if call.is_expired() {
+            let _ = reply.send(Err(StoreError::Refused("the call has expired".into())));
+        // A claim that nobody waits for any more would only make the provider's retry wait for its lease.
+        } else if !reply.is_closed() {
+            calls.push(call);
+            replies.push(reply);
+        }
+    }
     let result = match connection {
-        Ok(connection) => client.run(connection, sql, &input).await,
+        Ok(connection) => client.run(connection, sql, &C::parameters(&calls)).await,
         Err(error) => Err(error),
     };
     match result {
         Ok(rows) => {
-            for (row, reply) in rows.iter().zip(replies) {
-                let _ = reply.send(Reply::from_row(row));
+            for (row, reply) in rows.into_iter().zip(replies) {
+                let _ = reply.send(Ok(row));
             }
         }
         Err(error) => {

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use hookgate_backend::store::{Claim, StoreError};
+use hookgate_backend::store::StoreError;
 use hookgate_delivery::outcome::Failure;
 use hookgate_postgres::{Connection, Database, DatabaseSettings, RequiredVersion};
 use hookgate_process::clock::skew::ClockSkew;
@@ -11,9 +11,7 @@ use hookgate_process::clock::{Clock as _, SystemClock};
 use tokio::time::timeout;
 use tokio_postgres::Row;
 use tokio_postgres::error::Severity;
-use tokio_postgres::types::Type;
-
-use crate::{row, statements};
+use tokio_postgres::types::{ToSql, Type};
 
 /// The time after which a statement is cancelled and the pool's connections are replaced. A delivery stops waiting much
 /// sooner, but a server that is merely slow should not also have to accept new connections.
@@ -22,42 +20,36 @@ const STATEMENT_TIMEOUT: Duration = Duration::from_secs(5);
 /// The time after which the kernel stops resending a statement, so that it cannot arrive long after its caller gave up.
 const TCP_USER_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The result of a batched statement for one key.
-pub(crate) struct Reply {
-    /// The database's time, in milliseconds since the Unix epoch.
-    pub now: u64,
-    pub is_inserted: bool,
-    /// The record as it was before the statement.
-    pub found: Option<Claim>,
+/// A statement's parameter, with its type.
+pub(crate) type Parameter<'a> = (Box<dyn ToSql + Send + Sync + 'a>, Type);
+
+pub(crate) fn parameter<'a>(value: impl ToSql + Send + Sync + 'a, kind: Type) -> Parameter<'a> {
+    (Box::new(value), kind)
 }
 
-impl Reply {
-    pub(crate) fn from_row(row: &Row) -> Result<Self, StoreError> {
-        let found = row.get::<_, Option<&str>>(2).map(row::decode).transpose();
-        Ok(Self {
-            now: row.get::<_, i64>(0).unsigned_abs(),
-            is_inserted: row.get(1),
-            found: found.map_err(|error| {
-                StoreError::Refused(format!("a row of `claims` is damaged: {error}"))
-            })?,
-        })
-    }
+/// Converts a duration to the milliseconds that the statements use.
+pub(crate) fn milliseconds(duration: Duration) -> i64 {
+    i64::try_from(duration.as_millis()).unwrap_or(i64::MAX)
 }
 
 pub(crate) struct Client {
     pub database: Database,
-    skew: Arc<ClockSkew>,
+    skew: Option<Arc<ClockSkew>>,
 }
 
 impl Client {
-    pub(crate) fn new(mut settings: DatabaseSettings, skew: Arc<ClockSkew>) -> Self {
+    pub(crate) fn new(
+        mut settings: DatabaseSettings,
+        needs: RequiredVersion,
+        skew: Option<Arc<ClockSkew>>,
+    ) -> Arc<Self> {
         for host in &mut settings.hosts {
             host.tcp_user_timeout(TCP_USER_TIMEOUT);
         }
-        Self {
-            database: Database::needing(settings, RequiredVersion::Claims),
+        Arc::new(Self {
+            database: Database::needing(settings, needs),
             skew,
-        }
+        })
     }
 
     pub(crate) async fn connection(&self) -> Result<Connection, StoreError> {
@@ -65,33 +57,31 @@ impl Client {
         connection.map_err(|failure| StoreError::Refused(failure.to_string()))
     }
 
-    /// Returns the complete text of one of the [`statements`].
-    pub(crate) fn sql(&self, statement: &str) -> String {
-        self.database.sql(&[statements::PREFIX, statement].concat())
-    }
-
-    /// Runs one of the [`statements`] on the next free connection. The statement has a task of its own, because
-    /// interrupting it when the caller gives up would close the pool's connections.
+    /// Runs a statement, in which `{schema}` is replaced, on the next free connection. The statement has a task of its
+    /// own, because interrupting it when the caller gives up would close the pool's connections.
     pub(crate) async fn execute(
         self: &Arc<Self>,
         statement: &str,
-        input: Vec<String>,
+        parameters: Vec<Parameter<'static>>,
     ) -> Result<Vec<Row>, StoreError> {
         let connection = self.connection().await?;
-        let sql = self.sql(statement);
+        let sql = self.database.sql(statement);
         let client = Arc::clone(self);
-        let task = tokio::spawn(async move { client.run(connection, &sql, &input).await });
+        let task = tokio::spawn(async move { client.run(connection, &sql, &parameters).await });
         task.await.unwrap_or_else(|_| Err(interrupted()))
     }
 
-    /// Runs a complete statement. If it returns the column `now`, the clock skew is measured.
+    /// Runs a complete statement. If its first column is `now`, the clock skew is measured.
     pub(crate) async fn run(
         &self,
         connection: Connection,
         sql: &str,
-        input: &[String],
+        parameters: &[Parameter<'_>],
     ) -> Result<Vec<Row>, StoreError> {
-        let parameters = [(&input as _, Type::TEXT_ARRAY)];
+        let parameters: Vec<_> = parameters
+            .iter()
+            .map(|(value, kind)| (&**value as &(dyn ToSql + Sync), kind.clone()))
+            .collect();
         let sent_at = SystemClock.wall_ms();
         let result = timeout(STATEMENT_TIMEOUT, connection.query_typed(sql, &parameters))
             .await
@@ -109,11 +99,16 @@ impl Client {
             Err(Failure::Conflict(reason)) => return Err(StoreError::Busy(reason)),
             Err(failure) => return Err(StoreError::Refused(failure.to_string())),
         };
-        if let Some(Ok(now)) = rows.first().map(|row| row.try_get::<_, i64>("now")) {
+        let has_time = |row: &&Row| {
+            row.columns()
+                .first()
+                .is_some_and(|first| first.name() == "now")
+        };
+        if let Some((skew, row)) = self.skew.as_ref().zip(rows.first().filter(has_time)) {
             let received_at = SystemClock.wall_ms();
             let resolution = Duration::from_millis(1);
-            self.skew
-                .observe(sent_at, received_at, now.unsigned_abs(), resolution);
+            let now = row.get::<_, i64>(0).unsigned_abs();
+            skew.observe(sent_at, received_at, now, resolution);
         }
         Ok(rows)
     }
@@ -122,6 +117,13 @@ impl Client {
 /// Returns the error for a statement whose task has ended without a result.
 pub(crate) fn interrupted() -> StoreError {
     StoreError::Ambiguous("the statement was interrupted".into())
+}
+
+/// Returns an error's text without the prefix that names the claim store.
+pub(crate) fn reason(error: StoreError) -> String {
+    let (StoreError::Refused(reason) | StoreError::Busy(reason) | StoreError::Ambiguous(reason)) =
+        error;
+    reason
 }
 
 /// Returns whether the server has rolled the statement back. A fatal error or a lost connection (class 08, which a pooler

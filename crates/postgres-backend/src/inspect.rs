@@ -1,49 +1,94 @@
-//! Checks that the role can use the table, and that the server keeps the commits that it acknowledges.
+//! Checks that the role can use the tables, and that the server keeps the commits that it acknowledges.
 
 use std::sync::Arc;
 
 use hookgate_backend::inspect::Finding;
+use tokio_postgres::Row;
 
-use crate::client::Client;
-use crate::statements::SERVER_SETTINGS;
+use crate::client::{Client, reason};
 
-const CONSEQUENCE: &str = "and a further delivery of such an event is then queued again";
+/// Returns the settings that decide whether a commit can fail or be lost. Subscribers of logical replication are not standbys.
+const SERVER_SETTINGS: &str = "
+    SELECT floor(extract(epoch FROM statement_timestamp()) * 1000)::bigint AS now,
+        current_setting('fsync')::boolean AS fsync,
+        current_setting('full_page_writes')::boolean AS full_page_writes,
+        current_setting('autovacuum')::boolean AS autovacuum,
+        current_setting('transaction_isolation') IN ('repeatable read', 'serializable') AS is_isolation_strict,
+        (current_setting('synchronous_standby_names') = '' OR current_setting('synchronous_commit') = 'local')
+            AND EXISTS (
+                SELECT FROM pg_stat_replication WHERE NOT EXISTS (
+                    SELECT FROM pg_replication_slots WHERE active_pid = pid AND slot_type = 'logical'
+                )
+            ) AS is_asynchronous";
 
-pub(crate) async fn findings(client: &Arc<Client>) -> Vec<Finding> {
-    if let Err(failure) = client.database.check(&["claims"]).await {
-        return vec![unusable(&failure.to_string())];
-    }
-    let rows = match client.execute(SERVER_SETTINGS, Vec::new()).await {
-        Ok(rows) => rows,
-        Err(error) => return vec![unusable(&error.to_string())],
+const QUEUE_TABLES: [&str; 6] = [
+    "queue_messages",
+    "queue_keys",
+    "queue_counts",
+    "queue_sent",
+    "queue_identity",
+    "claims",
+];
+
+const ISOLATION_HINT: &str =
+    "run `ALTER ROLE NAME SET default_transaction_isolation = 'read committed'`";
+
+pub(crate) async fn claim_findings(client: &Arc<Client>) -> Vec<Finding> {
+    let settings = match server_settings(client, &["claims"]).await {
+        Ok(settings) => settings,
+        Err(unusable) => return vec![unusable],
     };
-    let is_set = |column: &str| rows.iter().all(|row| row.get(column));
+    let loss = "claims, and a further delivery of such an event is then queued again";
+    let mut findings = durability(&settings, loss);
+    if settings.get("is_isolation_strict") {
+        let message = "the role's default isolation level is stricter than READ COMMITTED, so concurrent claims \
+            can fail, and their senders get 503";
+        findings.push(Finding::warning(message).hint(ISOLATION_HINT));
+    }
+    findings
+}
+
+pub(crate) async fn queue_findings(client: &Arc<Client>) -> Vec<Finding> {
+    let settings = match server_settings(client, &QUEUE_TABLES).await {
+        Ok(settings) => settings,
+        Err(unusable) => return vec![unusable],
+    };
+    let mut findings = durability(&settings, "events whose senders have had a 2xx response");
+    if settings.get("is_isolation_strict") {
+        let message = "the role's default isolation level is stricter than READ COMMITTED, which the queue needs";
+        findings.push(Finding::error(message).hint(ISOLATION_HINT));
+    }
+    if !settings.get::<_, bool>("autovacuum") {
+        let message = "PostgreSQL has `autovacuum = off`, so the queue's tables keep growing, and become slower";
+        findings.push(Finding::warning(message).hint("set `autovacuum = on`"));
+    }
+    findings
+}
+
+async fn server_settings(client: &Arc<Client>, tables: &[&str]) -> Result<Row, Finding> {
+    let checked = client.database.check(tables).await;
+    checked.map_err(|failure| unusable(&failure.to_string()))?;
+    let rows = client.execute(SERVER_SETTINGS, Vec::new()).await;
+    let row = rows.map_err(|error| unusable(&reason(error)))?.pop();
+    row.ok_or_else(|| unusable("PostgreSQL did not return its settings"))
+}
+
+/// Warns of each setting with which the server can lose `loss`.
+fn durability(settings: &Row, loss: &str) -> Vec<Finding> {
     let mut findings = Vec::new();
     for setting in ["fsync", "full_page_writes"] {
-        if !is_set(setting) {
+        if !settings.get::<_, bool>(setting) {
             let message = format!(
-                "PostgreSQL has `{setting} = off`, so a crash of its machine can lose claims, {CONSEQUENCE}"
+                "PostgreSQL has `{setting} = off`, so a crash of its machine can lose {loss}"
             );
             findings.push(Finding::warning(message).hint(format!("set `{setting} = on`")));
         }
     }
-    if is_set("is_asynchronous") {
-        let message = format!(
-            "PostgreSQL does not wait for its standbys, so promoting one can lose claims, {CONSEQUENCE}"
-        );
-        findings.push(
-            Finding::warning(message).hint(
-                "set `synchronous_standby_names`, and do not use `synchronous_commit = local`",
-            ),
-        );
-    }
-    if is_set("is_isolation_strict") {
-        let message = "the role's default isolation level is stricter than READ COMMITTED, so concurrent claims \
-            can fail, and their senders get 503";
-        findings
-            .push(Finding::warning(message).hint(
-                "run `ALTER ROLE NAME SET default_transaction_isolation = 'read committed'`",
-            ));
+    if settings.get("is_asynchronous") {
+        let message =
+            format!("PostgreSQL does not wait for its standbys, so promoting one can lose {loss}");
+        let hint = "set `synchronous_standby_names`, and do not use `synchronous_commit = local`";
+        findings.push(Finding::warning(message).hint(hint));
     }
     findings
 }

@@ -15,16 +15,17 @@ use tokio_postgres::types::Type;
 use crate::{Connector, DatabaseSettings, schema_name};
 
 /// The SQL of each migration, and the oldest schema version whose workers can still use the migrated schema.
-pub(crate) const MIGRATIONS: [(&str, i32); 5] = [
+pub(crate) const MIGRATIONS: [(&str, i32); 6] = [
     (include_str!("migrations/1.sql"), 1),
     (include_str!("migrations/2.sql"), 1),
     (include_str!("migrations/3.sql"), 1),
     (include_str!("migrations/4.sql"), 1),
     (include_str!("migrations/5.sql"), 1),
+    (include_str!("migrations/6.sql"), 1),
 ];
 
 /// The latest schema version that this worker knows.
-const VERSION: i32 = 5;
+const VERSION: i32 = 6;
 
 /// The minimum schema version that a feature needs. After a worker upgrade, existing features keep working without a
 /// migration.
@@ -36,6 +37,8 @@ pub enum RequiredVersion {
     Outbox = 2,
     /// The version for the claim store.
     Claims = 5,
+    /// The version for the queue.
+    Queue = 6,
 }
 
 /// The first key of the advisory lock that serializes migrations. The value is `hook` in ASCII.
@@ -161,6 +164,7 @@ pub(crate) async fn expect(
     let user = match needs {
         RequiredVersion::Inbox | RequiredVersion::Outbox => "this worker",
         RequiredVersion::Claims => "the claim store",
+        RequiredVersion::Queue => "the queue",
     };
     let needs = needs as i32;
     match version(client, schema).await? {
@@ -175,8 +179,8 @@ pub(crate) async fn expect(
 
 /// Fails during a restore, when a key's waiting events may still be missing, and a write could make the restore fail.
 async fn expect_restored(client: &Client, schema: &str) -> Result<(), Failure> {
-    let tables =
-        "parked_(keys|events)|parking_(progress|audit)|backlog_(keys|events|totals|settings)";
+    let tables = "parked_(keys|events)|parking_(progress|audit)|backlog_(keys|events|totals|settings)\
+        |claims|queue_(messages|keys|counts|sent)";
     let unfinished = client
         .query_typed(
             UNFINISHED_TABLES,

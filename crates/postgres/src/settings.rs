@@ -62,6 +62,15 @@ impl DatabaseSettings {
     #[doc(hidden)]
     pub const PROCESSED_TTL: Duration = Duration::from_hours(90 * 24);
 
+    /// Returns the hosts, the database and the schema, for messages and records. The text contains no secret.
+    #[doc(hidden)]
+    pub fn location(&self) -> String {
+        let hosts: Vec<_> = self.hosts.iter().map(format_host).collect();
+        let name = self.hosts.first().and_then(Config::get_dbname);
+        let name = name.unwrap_or_default();
+        format!("postgres://{}/{name}#{}", hosts.join(","), self.schema)
+    }
+
     /// Parses a URL of the form `postgres://USER:PASSWORD@HOST:PORT,HOST:PORT/DATABASE?PARAMETERS`. If the URL has no
     /// `sslmode`, TLS is required for all hosts except the local host.
     pub fn from_url(url: &str) -> Result<Self, UrlError> {

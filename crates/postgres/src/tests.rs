@@ -216,7 +216,8 @@ fn a_released_migration_never_changes() {
             "e18e49941c974f1c",
             "bf594829edf61a29",
             "0405451b0e86b7a7",
-            "4fee8e0ce0aab90b"
+            "4fee8e0ce0aab90b",
+            "f8f511d6c05e46eb"
         ],
         "add a migration instead"
     );

@@ -5,8 +5,11 @@
 
 #![deny(clippy::wildcard_enum_match_arm)]
 
+mod atomic;
+
 use std::sync::Arc;
 
+pub use atomic::AnyAtomic;
 use hookgate_aws as aws;
 use hookgate_aws_backend::dynamodb::DynamoStore;
 use hookgate_aws_backend::sqs::SqsQueue;
@@ -15,7 +18,7 @@ use hookgate_backend::delivery::{EventKey, Message};
 use hookgate_backend::inspect::{Finding, Inspect, Inspection, QueueFacts};
 use hookgate_backend::queue::consume::{Consume as _, QueueId};
 use hookgate_backend::queue::memory::MemoryQueue;
-use hookgate_backend::queue::{Browse, EventQueue, QueueDepth, QueueError, SendResult};
+use hookgate_backend::queue::{Browse, EventQueue, QueueDepth, QueueError, SendResult, TenantId};
 use hookgate_backend::store::memory::MemoryStore;
 use hookgate_backend::store::{
     Claim, ClaimRequest, ClaimResult, ClaimStore, ClaimToken, Release, ReopenRequest, Replication,
@@ -23,12 +26,14 @@ use hookgate_backend::store::{
 };
 use hookgate_embedded::Embedded;
 use hookgate_ingest::pipeline::Timing;
-use hookgate_postgres_backend::PostgresStore;
+use hookgate_postgres_backend::{PostgresPair, PostgresQueue, PostgresStore};
 use hookgate_process::clock::skew::ClockSkew;
 use hookgate_process::clock::{Deadline, SharedClock, SystemClock};
 use hookgate_redis::{RedisSettings, RedisStore};
 use hookgate_settings::secret::{Environment, SecretRef, password};
-use hookgate_settings::settings::{BackendSettings, QueueSettings, Settings, StoreSettings};
+use hookgate_settings::settings::{
+    BackendSettings, PostgresQueueSettings, QueueSettings, RedisServers, Settings, StoreSettings,
+};
 use hookgate_telemetry::Telemetry;
 
 /// The maximum number of claims or messages in a memory backend, which drops the oldest beyond that. These backends
@@ -46,7 +51,7 @@ pub enum AnyStore {
     /// On a Redis server or cluster.
     Redis(Box<RedisStore>),
     /// In a PostgreSQL database.
-    Postgres(PostgresStore),
+    Postgres(Arc<PostgresStore>),
 }
 
 impl AnyStore {
@@ -67,13 +72,15 @@ pub enum AnyQueue {
     Memory(MemoryQueue),
     /// In SQS.
     Sqs(Box<SqsQueue>),
+    /// In a PostgreSQL database.
+    Postgres(Arc<PostgresQueue>),
 }
 
-/// A claim store and a queue, which may share one embedded database.
+/// A claim store and a queue, which may share one database.
 pub struct Backends {
     store: AnyStore,
     queue: AnyQueue,
-    atomic: Option<Arc<Embedded>>,
+    atomic: Option<AnyAtomic>,
     /// The measured clock skew of each remote backend.
     pub(crate) skews: Vec<Arc<ClockSkew>>,
 }
@@ -90,7 +97,7 @@ pub enum BackendOpenError {
     /// A secret for Redis could not be read.
     #[error("store.redis: {0}")]
     Secret(String),
-    /// A secret of the claim store's database could not be used.
+    /// A secret of a PostgreSQL database could not be used.
     #[error("{0}")]
     Database(String),
     /// The claim store cannot hold the queue.
@@ -106,6 +113,14 @@ pub(crate) struct BackendFindings {
     pub(crate) queue: Option<QueueFacts>,
 }
 
+/// The depth of the queue.
+pub(crate) struct DepthReading {
+    /// `None` if the queue reports no depth for backpressure.
+    pub(crate) total: Option<Result<QueueDepth, QueueError>>,
+    /// `None` if the queue does not know its messages' tenants.
+    pub(crate) by_tenant: Option<Vec<(TenantId, u64)>>,
+}
+
 impl Backends {
     /// Opens the claim store and the queue. No request is sent to a remote backend yet.
     pub async fn open(
@@ -119,12 +134,29 @@ impl Backends {
             let opened = Embedded::open_with(path, Arc::clone(clock), timing.window, policy);
             opened.map(Arc::new)
         };
+        let postgres = |queue: &PostgresQueueSettings, skew| {
+            let database = queue.database.settings(secrets);
+            let policy = queue.policy.clone();
+            let opened = database
+                .map(|database| PostgresQueue::new(database, policy, timing.window, Some(skew)));
+            opened.map_err(BackendOpenError::Database)
+        };
         let mut skews = Vec::new();
         let mut compared = |backend| {
             let skew = Arc::new(ClockSkew::new(backend));
             skews.push(Arc::clone(&skew));
             (skew, Arc::clone(clock))
         };
+        if let Some(queue) = settings.shared_postgres() {
+            let skew = compared("postgres").0;
+            let pair = PostgresPair::new(postgres(queue, skew)?, timing.window);
+            return Ok(Self {
+                store: AnyStore::Postgres(Arc::clone(&pair.store)),
+                queue: AnyQueue::Postgres(Arc::clone(&pair.queue)),
+                atomic: Some(AnyAtomic::Postgres(pair)),
+                skews,
+            });
+        }
         let store = match &settings.store {
             StoreSettings::Embedded { path } => AnyStore::Embedded(embedded(path)?),
             StoreSettings::Memory => {
@@ -135,35 +167,30 @@ impl Backends {
                 AnyStore::DynamoDb(DynamoStore::new(&shared, dynamodb, compared("dynamodb")))
             }
             StoreSettings::Redis(servers) => {
-                let read = |at: &Option<SecretRef>| {
-                    let password = at.as_ref().map(|at| password(at, secrets));
-                    password.transpose().map_err(BackendOpenError::Secret)
-                };
-                let redis = RedisSettings {
-                    password: read(&servers.password)?,
-                    sentinel_password: read(&servers.sentinel_password)?,
-                    ..servers.settings.clone()
-                };
+                let redis = redis_settings(servers, secrets)?;
                 let store = RedisStore::connect(redis, compared("redis").0)?;
                 AnyStore::Redis(Box::new(store))
             }
             StoreSettings::Postgres(database) => {
                 let database = database.settings(secrets);
                 let database = database.map_err(BackendOpenError::Database)?;
-                AnyStore::Postgres(PostgresStore::new(database, compared("postgres").0))
+                AnyStore::Postgres(PostgresStore::new(database, compared("postgres").0).into())
             }
         };
         let mut atomic = None;
         let queue = match &settings.queue {
             QueueSettings::Store => {
                 let database = store.database().ok_or(BackendOpenError::NoQueue)?;
-                atomic = Some(Arc::clone(database));
+                atomic = Some(AnyAtomic::Embedded(Arc::clone(database)));
                 AnyQueue::Embedded(Arc::clone(database))
             }
             QueueSettings::Embedded { path } => AnyQueue::Embedded(embedded(path)?),
             QueueSettings::Sqs(sqs) => {
                 let shared = aws::configuration(&sqs.aws, sqs.timeout).await;
                 AnyQueue::Sqs(Box::new(SqsQueue::new(&shared, sqs, compared("sqs"))))
+            }
+            QueueSettings::Postgres(queue) => {
+                AnyQueue::Postgres(postgres(queue, compared("postgres-queue").0)?.into())
             }
             QueueSettings::Memory => {
                 let clock = Arc::clone(clock);
@@ -197,10 +224,14 @@ impl Backends {
     /// Inspects the claim store and the queue concurrently.
     pub(crate) async fn inspect(&self) -> BackendFindings {
         // These futures are large and run only about once a minute, so they are boxed.
-        let (store, queue) = tokio::join!(
-            Box::pin(self.store.inspect()),
-            Box::pin(self.queue.inspect())
-        );
+        let store = async {
+            match self.atomic {
+                // The queue's findings cover the claims too.
+                Some(AnyAtomic::Postgres(_)) => Inspection::default(),
+                Some(AnyAtomic::Embedded(_)) | None => self.store.inspect().await,
+            }
+        };
+        let (store, queue) = tokio::join!(Box::pin(store), Box::pin(self.queue.inspect()));
         let of =
             |section, found: Vec<Finding>| found.into_iter().map(move |found| (section, found));
         BackendFindings {
@@ -211,26 +242,45 @@ impl Backends {
         }
     }
 
-    /// Returns the number of messages in the queue, or `None` if the queue reports no depth for backpressure.
-    pub(crate) async fn depth(&self) -> Option<Result<QueueDepth, QueueError>> {
-        match &self.queue {
-            AnyQueue::Sqs(sqs) => Some(sqs.depth().await),
-            AnyQueue::Embedded(embedded) => embedded.pressing().await,
+    /// Reads the queue's depth. For PostgreSQL, this also updates the metrics that come from the same statement.
+    pub(crate) async fn depth(&self, telemetry: &Telemetry) -> DepthReading {
+        let (total, by_tenant) = match &self.queue {
+            AnyQueue::Sqs(sqs) => (Some(sqs.depth().await), None),
+            AnyQueue::Embedded(embedded) => {
+                (embedded.pressing().await, Some(embedded.depth_by_tenant()))
+            }
+            AnyQueue::Postgres(queue) => match Box::pin(queue.state()).await {
+                Ok(state) => {
+                    let dead_letters = Some(state.dead_letters);
+                    telemetry.queue_state(QueueId::Events.name(), state.oldest, None);
+                    telemetry.queue_state(
+                        QueueId::Dead.name(),
+                        state.oldest_dead_letter,
+                        dead_letters,
+                    );
+                    (Some(Ok(state.depth)), Some(state.by_tenant))
+                }
+                Err(error) => (Some(Err(error)), None),
+            },
             // The memory queue has no consumers, so its depth does not indicate a backlog.
-            AnyQueue::Memory(_) => None,
-        }
+            AnyQueue::Memory(_) => (None, None),
+        };
+        DepthReading { total, by_tenant }
     }
 
     /// Returns the depth of each separate queue.
     pub(crate) async fn separate_depths(&self) -> Vec<Result<QueueDepth, QueueError>> {
         match &self.queue {
             AnyQueue::Sqs(sqs) => sqs.separate_depths().await,
-            AnyQueue::Embedded(_) | AnyQueue::Memory(_) => Vec::new(),
+            AnyQueue::Embedded(_) | AnyQueue::Postgres(_) | AnyQueue::Memory(_) => Vec::new(),
         }
     }
 
-    /// Lets the embedded database, if there is one, release unused disk space.
+    /// Lets the embedded database release unused disk space, and a queue in PostgreSQL delete expired messages.
     pub(crate) fn request_maintenance(&self) {
+        if let AnyQueue::Postgres(queue) = &self.queue {
+            queue.start_maintenance();
+        }
         if let Some(embedded) = self.consumed().as_ref().or(self.store.database()) {
             embedded.request_maintenance();
         }
@@ -261,15 +311,31 @@ impl Backends {
     pub(crate) fn consumed(&self) -> Option<Arc<Embedded>> {
         match &self.queue {
             AnyQueue::Embedded(embedded) => Some(Arc::clone(embedded)),
-            AnyQueue::Sqs(_) | AnyQueue::Memory(_) => None,
+            AnyQueue::Sqs(_) | AnyQueue::Postgres(_) | AnyQueue::Memory(_) => None,
         }
     }
+}
+
+/// Adds the passwords to the settings.
+fn redis_settings(
+    servers: &RedisServers,
+    secrets: &impl Environment,
+) -> Result<RedisSettings, BackendOpenError> {
+    let read = |at: &Option<SecretRef>| {
+        let password = at.as_ref().map(|at| password(at, secrets));
+        password.transpose().map_err(BackendOpenError::Secret)
+    };
+    Ok(RedisSettings {
+        password: read(&servers.password)?,
+        sentinel_password: read(&servers.sentinel_password)?,
+        ..servers.settings.clone()
+    })
 }
 
 impl Backend for Backends {
     type Store = AnyStore;
     type Queue = AnyQueue;
-    type Atomic = Embedded;
+    type Atomic = AnyAtomic;
 
     fn store(&self) -> &AnyStore {
         &self.store
@@ -279,15 +345,15 @@ impl Backend for Backends {
         &self.queue
     }
 
-    fn atomic(&self) -> Option<&Embedded> {
-        self.atomic.as_deref()
+    fn atomic(&self) -> Option<&AnyAtomic> {
+        self.atomic.as_ref()
     }
 
     fn browse(&self) -> Option<&dyn Browse> {
         match &self.queue {
             AnyQueue::Embedded(embedded) => Some(embedded.as_ref()),
             AnyQueue::Memory(memory) => Some(memory),
-            AnyQueue::Sqs(_) => None,
+            AnyQueue::Sqs(_) | AnyQueue::Postgres(_) => None,
         }
     }
 }
@@ -318,6 +384,7 @@ impl Inspect for AnyQueue {
             Self::Embedded(queue) => queue.inspect().await,
             Self::Memory(queue) => queue.inspect().await,
             Self::Sqs(queue) => queue.inspect().await,
+            Self::Postgres(queue) => queue.inspect().await,
         }
     }
 }
@@ -359,6 +426,7 @@ impl EventQueue for AnyQueue {
             Self::Embedded(queue) => queue.send(message, lease).await,
             Self::Memory(queue) => queue.send(message, lease).await,
             Self::Sqs(queue) => queue.send(message, lease).await,
+            Self::Postgres(queue) => Box::pin(queue.send(message, lease)).await,
         }
     }
 
@@ -370,6 +438,7 @@ impl EventQueue for AnyQueue {
     ) -> Result<SendResult, QueueError> {
         match self {
             Self::Sqs(sqs) => sqs.send_recorded(queue, message, lease).await,
+            Self::Postgres(own) => Box::pin(own.send_recorded(queue, message, lease)).await,
             Self::Embedded(embedded) => embedded.send_recorded(queue, message, lease).await,
             Self::Memory(memory) => memory.send_recorded(queue, message, lease).await,
         }
@@ -380,12 +449,13 @@ impl EventQueue for AnyQueue {
             Self::Embedded(queue) => queue.name(),
             Self::Memory(queue) => queue.name(),
             Self::Sqs(queue) => queue.name(),
+            Self::Postgres(queue) => queue.name(),
         }
     }
 
     fn name_of(&self, separate: Option<usize>) -> &str {
         match self {
-            Self::Embedded(_) | Self::Memory(_) => self.name(),
+            Self::Embedded(_) | Self::Postgres(_) | Self::Memory(_) => self.name(),
             Self::Sqs(queue) => queue.name_of(separate),
         }
     }

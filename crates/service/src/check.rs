@@ -4,6 +4,7 @@
 //! A check opens no listener and only reads the stores, so it can run while a gateway is using the same configuration.
 
 mod permissions;
+mod postgres_queue;
 
 use std::path::Path;
 use std::sync::Arc;
@@ -275,13 +276,20 @@ fn unstable_ids(loaded: &LoadedConfig, fetched: &AwsEnvironment) -> Problems {
 }
 
 /// Inspects the worker's queue, parking store and databases.
-fn worker_backends(loaded: &LoadedConfig, WorkerParts { plan, queues }: &WorkerParts) -> Problems {
+fn worker_backends(loaded: &LoadedConfig, worker: &WorkerParts) -> Problems {
+    let WorkerParts {
+        plan,
+        queues,
+        database_queue,
+    } = worker;
     let mut problems = loaded.problems.none();
-    let policy = &loaded.settings.backend.policy;
+    let policy = database_queue
+        .as_ref()
+        .map_or(&loaded.settings.backend.policy, |queue| &queue.policy);
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build();
-    problems.add_all(match (runtime, queues) {
+    let found = match (runtime, queues) {
         (Ok(runtime), Some(queues)) => {
             runtime.block_on(Box::pin(plan.check_remote(queues, "worker")))
         }
@@ -290,10 +298,16 @@ fn worker_backends(loaded: &LoadedConfig, WorkerParts { plan, queues }: &WorkerP
                 max_receives: policy.max_receives.into(),
                 retention: policy.retention,
             };
+            if let Some(queue) = database_queue {
+                problems.extend(
+                    runtime.block_on(Box::pin(postgres_queue::problems(loaded, plan, queue))),
+                );
+            }
             runtime.block_on(Box::pin(plan.check_local(queue, policy.dead_retention)))
         }
         (Err(error), _) => vec![Problem::error(KeyPath::new(&["worker"]), error.to_string())],
-    });
+    };
+    problems.add_all(found);
     loaded.located(problems)
 }
 

@@ -226,7 +226,10 @@ impl Monitor {
     async fn poll_depths(&self) {
         let backend = &self.gateway.backend;
         let pressure = &self.gateway.pressure;
-        let (depth, separate) = tokio::join!(backend.depth(), backend.separate_depths());
+        let (depth, separate) = tokio::join!(
+            backend.depth(&self.gateway.telemetry),
+            backend.separate_depths()
+        );
         if self.live.load().loaded.settings.api.is_some() {
             // Counting at each change would make its cost depend on the number of tenants.
             let tenants = self.gateway.tenants.load();
@@ -236,8 +239,7 @@ impl Monitor {
         }
         // A gateway's only tenant has nobody to leave room for.
         let is_shared = self.gateway.tenants.load().quotas().nth(1).is_some();
-        let queue = backend.consumed().filter(|_| is_shared);
-        pressure.poll_by_tenant(depth, queue.map(|queue| queue.depth_by_tenant()));
+        pressure.poll_by_tenant(depth.total, depth.by_tenant.filter(|_| is_shared));
         pressure.poll_separate(separate);
     }
 

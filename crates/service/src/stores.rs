@@ -3,7 +3,7 @@
 //! The embedded queue and the parking store record each other's ids. `comparison` has the rules, `pair` applies them
 //! without changing anything, and `guard` applies them in a running process and writes the records. `accept` is the
 //! operator's way to continue after a loss. `directories` covers the stores whose loss does not stop delivery.
-//! For SQS, `control_record` takes the place of the queue's record.
+//! For SQS and PostgreSQL, `control_record` takes the place of the queue's record.
 
 mod accept;
 mod comparison;
@@ -29,14 +29,20 @@ pub(super) fn guarded_pair(
     control: Option<&ControlSettings>,
 ) -> Option<StorePair> {
     let location = control.map(|control| control.location.clone());
-    Some(StorePair::from_settings(settings, environment)?.with_control(settings, location))
+    Some(
+        StorePair::from_settings(settings, environment)?.with_control(
+            settings,
+            environment,
+            location,
+        ),
+    )
 }
 
 /// Warns of each store on this machine that the other processes of a shared queue would need too.
 pub(super) fn unshared(settings: &Settings) -> Vec<Problem> {
     let is_shared = match &settings.worker_queue {
         WorkerQueue::Local => false,
-        WorkerQueue::Sqs { .. } => true,
+        WorkerQueue::Sqs { .. } | WorkerQueue::Postgres(_) => true,
         // Processes beside the gateway's database use the same directories.
         WorkerQueue::Listener { directory, .. } => {
             !directory.as_ref().is_some_and(|path| path.exists())

@@ -4,6 +4,7 @@
 //! stops. If a reload removes all routes, it parks the events.
 
 mod broker;
+mod postgres;
 
 use std::net::SocketAddr;
 use std::path::Path;
@@ -18,7 +19,7 @@ use hookgate_engine::pending_reload::PendingReload;
 use hookgate_engine::processing::backlog::SpaceCheck;
 use hookgate_history::Recorder;
 use hookgate_listeners::admin::WorkerSlot;
-use hookgate_settings::WorkerParts;
+use hookgate_settings::{WorkerDatabaseQueue, WorkerParts};
 use hookgate_telemetry::target;
 use hookgate_worker::hosted::{ParkingHandle, RemoteQueues, WorkerInstance, WorkerPlan};
 use tokio::runtime::Handle;
@@ -32,8 +33,10 @@ pub(super) struct WorkerHost {
     pub stores: StoreGuard,
     /// Set once the tenants' usage is known. Until then, no held or parked event is copied to several backlogs.
     pub space: Arc<OnceLock<SpaceCheck>>,
-    /// Set if the worker reaches its queue over the network.
+    /// Set if the worker reaches its queue with the SQS protocol.
     remote: OnceLock<RemoteQueues>,
+    /// Set if the worker's queue is in PostgreSQL.
+    database: OnceLock<WorkerDatabaseQueue>,
     embedded: Option<Arc<Embedded>>,
     history: Recorder,
     /// Set if the management API defines tenants.
@@ -60,6 +63,7 @@ impl WorkerHost {
             stores,
             space: Arc::default(),
             remote: OnceLock::new(),
+            database: OnceLock::new(),
             embedded,
             history,
             follower: OnceLock::new(),
@@ -73,7 +77,12 @@ impl WorkerHost {
 
     /// Reloads the worker, or opens it if there is none yet. After an error, nothing has changed. This method blocks,
     /// and calls must not overlap.
-    pub fn apply(&self, WorkerParts { plan, queues }: WorkerParts) -> Result<(), String> {
+    pub fn apply(&self, parts: WorkerParts) -> Result<(), String> {
+        let WorkerParts {
+            plan,
+            queues,
+            database_queue,
+        } = parts;
         if let Some(worker) = self.slot.get() {
             let (limits, parking) = worker.fixed_changes(&plan);
             for (section, _) in [("[worker]", limits), ("[parking]", parking)]
@@ -85,7 +94,7 @@ impl WorkerHost {
             worker.reload(plan);
             return Ok(());
         }
-        if queues.is_none() && self.embedded.is_none() {
+        if queues.is_none() && database_queue.is_none() && self.embedded.is_none() {
             return Err("the worker cannot read an in-memory queue".into());
         }
         let parking = plan.parking().clone();
@@ -108,6 +117,9 @@ impl WorkerHost {
         let _ = self.slot.set(worker);
         if let Some(queues) = queues {
             self.remote.get_or_init(|| queues);
+        }
+        if let Some(queue) = database_queue {
+            self.database.get_or_init(|| queue);
         }
         if let Some(admin) = self.admin.get() {
             // The new worker has none of the API's tenants yet.
@@ -174,6 +186,7 @@ impl WorkerHost {
         }
         let slot = Arc::clone(&self.slot);
         let remote = self.remote.get().cloned();
+        let database = self.database.get().cloned();
         let embedded = self.embedded.clone();
         let stop_guard = self.stopped.clone().drop_guard();
         self.runtime.spawn(async move {
@@ -183,16 +196,17 @@ impl WorkerHost {
             };
             worker.record_admin_address(admin);
             tracing::info!(target: target::SERVE, "the worker is delivering events");
-            match (remote, embedded) {
-                (Some(queues), _) => Box::pin(worker.run_remote(&queues)).await,
-                (None, Some(queues)) => {
+            match (remote, database, embedded) {
+                (Some(queues), _, _) => Box::pin(worker.run_remote(&queues)).await,
+                (None, Some(queue), _) => Box::pin(postgres::run(worker, &queue)).await,
+                (None, None, Some(queues)) => {
                     let broker =
                         |queue| LocalBroker::new(Arc::clone(&queues), queue, worker.limits());
                     worker
                         .run(broker(QueueId::Events), Some(broker(QueueId::Dead)))
                         .await;
                 }
-                (None, None) => {}
+                (None, None, None) => {}
             }
         });
     }

@@ -55,7 +55,7 @@ pub use policy::rule;
 pub use problem::{Problem, Problems, Severity};
 use secret::{Environment, SecretRefs};
 pub use settings::{Role, Settings};
-pub use worker::WorkerParts;
+pub use worker::{WorkerDatabaseQueue, WorkerParts};
 
 /// A parsed configuration, together with the problems found in it.
 pub struct LoadedConfig {

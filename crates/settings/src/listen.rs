@@ -19,7 +19,7 @@ use super::units::format_duration;
 use super::{Config, LoadedConfig};
 
 /// The default of `queue.embedded.max_receives` if the file configures a worker.
-const WORKER_RECEIVES: u32 = 100;
+pub(super) const WORKER_RECEIVES: u32 = 100;
 
 /// The settings of the listener for consumers of the embedded queue.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -49,7 +49,7 @@ pub(super) fn consumers(
         let path = KeyPath::new(&["queue", "listen"]);
         problems.add_new(
             Problem::error(path, message)
-                .hint("remove this section; consumers of SQS connect to AWS directly"),
+                .hint("remove this section; consumers connect to SQS or PostgreSQL directly"),
         );
     }
     if listen.access_keys.is_empty() {
@@ -91,11 +91,34 @@ fn address(listen: &Listen, problems: &mut Problems) -> SocketAddr {
 /// configures a worker.
 pub(super) fn policy(config: &Config, delivers: bool, problems: &mut Problems) -> QueuePolicy {
     let embedded = &config.queue.embedded;
-    let at = |key| KeyPath::new(&["queue", "embedded", key]);
+    let policy = QueuePolicy {
+        retention: embedded.retention.0,
+        dead_retention: embedded.dead_letter_retention.0,
+        max_receives: embedded.max_receives.unwrap_or(if delivers {
+            WORKER_RECEIVES
+        } else {
+            QueuePolicy::default().max_receives
+        }),
+        visibility: embedded.visibility.0,
+        is_consumed: delivers || config.queue.listen.is_some(),
+        // An embedded store that is now used with another kind of queue may still contain old messages.
+        limits_from: if config.queue.kind.is_embedded() {
+            embedded.limits_from
+        } else {
+            LimitsFrom::FirstConsumer
+        },
+    };
+    validate_policy(&policy, "embedded", problems);
+    policy
+}
+
+/// Checks the values that come from `[queue.SECTION]`.
+pub(super) fn validate_policy(policy: &QueuePolicy, section: &str, problems: &mut Problems) {
+    let at = |key| KeyPath::new(&["queue", section, key]);
     let minimum = Duration::from_mins(1);
     for (key, kept) in [
-        ("retention", embedded.retention.0),
-        ("dead_letter_retention", embedded.dead_letter_retention.0),
+        ("retention", policy.retention),
+        ("dead_letter_retention", policy.dead_retention),
     ] {
         if !(minimum..=SQS_MAX_RETENTION).contains(&kept) {
             let message = format!(
@@ -105,34 +128,17 @@ pub(super) fn policy(config: &Config, delivers: bool, problems: &mut Problems) -
             problems.add_new(Problem::error(at(key), message));
         }
     }
-    if embedded.max_receives == Some(0) {
+    if policy.max_receives == 0 {
         let message = "the value is zero, so no message could ever be received";
         problems.add_new(Problem::error(at("max_receives"), message));
     }
-    let visibility = embedded.visibility.0;
+    let visibility = policy.visibility;
     if visibility.is_zero() || visibility > MAX_VISIBILITY_TIMEOUT {
         let message = format!(
             "{} is not between 1 second and 12 hours",
             format_duration(visibility)
         );
         problems.add_new(Problem::error(at("visibility"), message));
-    }
-    QueuePolicy {
-        retention: embedded.retention.0,
-        dead_retention: embedded.dead_letter_retention.0,
-        max_receives: embedded.max_receives.unwrap_or(if delivers {
-            WORKER_RECEIVES
-        } else {
-            QueuePolicy::default().max_receives
-        }),
-        visibility,
-        is_consumed: delivers || config.queue.listen.is_some(),
-        // An embedded store that is now used with another kind of queue may still contain old messages.
-        limits_from: if config.queue.kind.is_embedded() {
-            embedded.limits_from
-        } else {
-            LimitsFrom::FirstConsumer
-        },
     }
 }
 

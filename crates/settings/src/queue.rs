@@ -5,6 +5,8 @@
 
 #![deny(clippy::wildcard_enum_match_arm)]
 
+mod postgres;
+
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -14,6 +16,9 @@ use hookgate_backend::delivery::{MAX_MESSAGE, Name};
 use hookgate_backend::inspect::Retention;
 use hookgate_backend::queue::consume::{LimitsFrom, QueuePolicy};
 use hookgate_ingest::pipeline::Timing;
+use hookgate_worker::hosted::WorkerSections;
+use postgres::PostgresQueue;
+pub use postgres::PostgresQueueSettings;
 use serde::Deserialize;
 
 use super::aws::Aws;
@@ -40,11 +45,15 @@ pub(super) const SQS_MAX_RETENTION: Duration = Duration::from_hours(14 * 24);
 #[derive(Debug, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct Queue {
-    /// `"embedded"` (default): a database on the local disk. `"sqs"`: an SQS FIFO queue. `"memory"`: for benchmarks
+    /// `"embedded"` (default): a database on the local disk. `"sqs"`: an SQS FIFO queue. `"postgres"`: a PostgreSQL
+    /// database that several gateways and workers can share. `"memory"`: for benchmarks
     /// only, because nothing is durable and only the newest 16384 messages are kept.
     pub kind: QueueKind,
     /// The directory of the embedded queue, if the store is not also embedded. Default `"data"`.
     pub path: Option<PathBuf>,
+    /// The name of the database in `[databases]`, in which `hookgate migrate` creates the tables. Required for
+    /// `kind = "postgres"`. If `store.database` has the same name, an event's claim and message share one commit.
+    pub database: Option<String>,
     /// The deduplication window: how long the queue remembers a deduplication id. Default `"300s"`, as in SQS FIFO.
     pub window: Time,
     /// Maximum size of a message, including its attributes. Default `"1MiB"`. An event whose message would be larger
@@ -54,6 +63,8 @@ pub(crate) struct Queue {
     pub sqs: Sqs,
     /// Settings for `kind = "embedded"`.
     pub embedded: EmbeddedQueue,
+    /// Settings for `kind = "postgres"`.
+    pub postgres: PostgresQueue,
     /// The SQS-compatible listener for consumers of the embedded queue. Default: none.
     pub listen: Option<Listen>,
     /// Backpressure: the limits at which new events are rejected.
@@ -65,12 +76,24 @@ impl Default for Queue {
         Self {
             kind: QueueKind::Embedded,
             path: None,
+            database: None,
             window: Time::seconds(300),
             max_message: Size(MAX_MESSAGE),
             sqs: Sqs::default(),
             embedded: EmbeddedQueue::default(),
+            postgres: PostgresQueue::default(),
             listen: None,
             pressure: Pressure::default(),
+        }
+    }
+}
+
+impl Queue {
+    /// Returns `database`, unless this kind of queue ignores it.
+    pub(super) fn database_in_use(&self) -> Option<&String> {
+        match self.kind {
+            QueueKind::Postgres => self.database.as_ref(),
+            QueueKind::Embedded | QueueKind::Sqs | QueueKind::Memory => None,
         }
     }
 }
@@ -186,7 +209,7 @@ impl Default for Sqs {
 pub(crate) struct Pressure {
     /// Maximum number of messages in the queue, including in-flight and delayed messages. Default 100000. Once the
     /// queue reaches this depth, new events get 429 until the depth has fallen halfway to `low_water`. The embedded queue
-    /// still accepts the [tenants that did not fill it](../guides/limits.md#a-deep-queue).
+    /// and PostgreSQL still accept the [tenants that did not fill it](../guides/limits.md#a-deep-queue).
     pub high_water: u64,
     /// The queue depth from which tenants that exceed their fair share get 429. Default: four fifths
     /// of `high_water`.
@@ -220,6 +243,7 @@ impl Default for Pressure {
 pub(crate) enum QueueKind {
     Embedded,
     Sqs,
+    Postgres,
     Memory,
 }
 
@@ -227,7 +251,7 @@ impl QueueKind {
     /// Returns whether the queue's messages survive a restart of this process.
     pub(super) fn is_durable(self) -> bool {
         match self {
-            Self::Embedded | Self::Sqs => true,
+            Self::Embedded | Self::Sqs | Self::Postgres => true,
             Self::Memory => false,
         }
     }
@@ -236,7 +260,7 @@ impl QueueKind {
     pub(super) fn is_local(self) -> bool {
         match self {
             Self::Embedded | Self::Memory => true,
-            Self::Sqs => false,
+            Self::Sqs | Self::Postgres => false,
         }
     }
 
@@ -244,7 +268,7 @@ impl QueueKind {
     pub(super) fn is_embedded(self) -> bool {
         match self {
             Self::Embedded => true,
-            Self::Sqs | Self::Memory => false,
+            Self::Sqs | Self::Postgres | Self::Memory => false,
         }
     }
 
@@ -252,7 +276,7 @@ impl QueueKind {
     pub(super) fn too_deep(self, high_water: u64) -> Option<Problem> {
         match self {
             Self::Sqs => (high_water > SQS_SCAN_LIMIT).then(sqs_too_deep),
-            Self::Embedded | Self::Memory => None,
+            Self::Embedded | Self::Postgres | Self::Memory => None,
         }
     }
 }
@@ -269,6 +293,8 @@ pub enum QueueSettings {
     },
     /// An SQS FIFO queue.
     Sqs(SqsSettings),
+    /// A queue in PostgreSQL.
+    Postgres(PostgresQueueSettings),
     /// An in-memory queue, which is not durable.
     Memory,
 }
@@ -278,7 +304,7 @@ impl QueueSettings {
     pub fn is_remote(&self) -> bool {
         match self {
             Self::Store | Self::Embedded { .. } | Self::Memory => false,
-            Self::Sqs(_) => true,
+            Self::Sqs(_) | Self::Postgres(_) => true,
         }
     }
 
@@ -289,6 +315,7 @@ impl QueueSettings {
                 queue: SQS_MAX_RETENTION,
                 dead_letters: Some(SQS_MAX_RETENTION),
             }),
+            Self::Postgres(queue) => queue.policy.limited(),
             Self::Store | Self::Embedded { .. } | Self::Memory => None,
         }
     }
@@ -297,7 +324,7 @@ impl QueueSettings {
     pub fn separate(&self) -> &[SeparateQueue] {
         match self {
             Self::Sqs(sqs) => &sqs.separate,
-            Self::Store | Self::Embedded { .. } | Self::Memory => &[],
+            Self::Store | Self::Embedded { .. } | Self::Postgres(_) | Self::Memory => &[],
         }
     }
 
@@ -305,7 +332,7 @@ impl QueueSettings {
     pub fn directory(&self) -> Option<&Path> {
         match self {
             Self::Embedded { path } => Some(path),
-            Self::Store | Self::Sqs(_) | Self::Memory => None,
+            Self::Store | Self::Sqs(_) | Self::Postgres(_) | Self::Memory => None,
         }
     }
 }
@@ -314,11 +341,19 @@ impl QueueSettings {
 pub(super) fn settings(
     queue: &Queue,
     store: StoreKind,
+    sections: &WorkerSections,
     aws: &Aws,
     directory: &Path,
     problems: &mut Problems,
 ) -> QueueSettings {
+    if queue.database.is_some() && queue.database_in_use().is_none() {
+        let at = KeyPath::new(&["queue", "database"]);
+        let problem = Problem::error(at, "this key is only for a queue in PostgreSQL");
+        problems.add_new(problem.hint("set `kind = \"postgres\"`, or remove this key"));
+    }
     match queue.kind {
+        QueueKind::Postgres => postgres::settings(queue, sections, problems)
+            .map_or(QueueSettings::Memory, QueueSettings::Postgres),
         QueueKind::Embedded if store.is_embedded() => QueueSettings::Store,
         QueueKind::Embedded => QueueSettings::Embedded {
             path: data_directory(directory, queue.path.as_deref()),

@@ -9,6 +9,7 @@ const SOURCE: &str = concat!(
     include_str!("file.rs"),
     include_str!("store.rs"),
     include_str!("queue.rs"),
+    include_str!("queue/postgres.rs"),
     include_str!("aws.rs"),
     include_str!("../../schema/src/limits.rs"),
     include_str!("../../schema/src/source.rs"),

@@ -33,7 +33,7 @@ use hookgate_worker::hosted::WorkerSections;
 use super::api::ApiSettings;
 use super::listen::ConsumerSettings;
 use super::problem::KeyPath;
-pub use super::queue::{QUEUE_LISTEN, QueueSettings};
+pub use super::queue::{PostgresQueueSettings, QUEUE_LISTEN, QueueSettings};
 use super::secret::{SecretMap, SecretRef};
 use super::senders::SenderSettings;
 pub use super::store::{RedisServers, StoreSettings};
@@ -83,6 +83,8 @@ pub enum WorkerQueue {
         /// The region, endpoint and proxy.
         aws: AwsSettings,
     },
+    /// In PostgreSQL.
+    Postgres(PostgresQueueSettings),
     /// Through the listener of the embedded queue, which a gateway in another process opens.
     Listener {
         /// The directory of the gateway's database, which may be on another machine.
@@ -248,12 +250,14 @@ impl Settings {
     pub fn embedded_queue(&self) -> Option<&Path> {
         match &self.worker_queue {
             WorkerQueue::Listener { directory, .. } => directory.as_deref(),
-            WorkerQueue::Local | WorkerQueue::Sqs { .. } => self.backend.queue_directory(),
+            WorkerQueue::Local | WorkerQueue::Sqs { .. } | WorkerQueue::Postgres(_) => {
+                self.backend.queue_directory()
+            }
         }
     }
 
-    /// Returns references to the secrets that are read only at startup: the admin token, those of the claim store and
-    /// the worker's access key.
+    /// Returns references to the secrets that are read only at startup: the admin token, and those of the claim store
+    /// and the queue.
     pub fn fixed_secrets(&self) -> impl Iterator<Item = &SecretRef> {
         let passwords = match &self.backend.store {
             StoreSettings::Redis(servers) => [&servers.password, &servers.sentinel_password],
@@ -263,16 +267,12 @@ impl Settings {
             StoreSettings::Postgres(database) => database.references(),
             _ => &[],
         };
-        let access_key = match &self.worker_queue {
-            WorkerQueue::Listener { secret, .. } => Some(secret),
-            WorkerQueue::Local | WorkerQueue::Sqs { .. } => None,
-        };
         passwords
             .into_iter()
             .flatten()
             .chain(database)
             .chain(&self.admin_token)
-            .chain(access_key)
+            .chain(self.worker_queue.references())
     }
 
     /// Restores from `before` the settings that cannot change without a restart. Returns the names of the sections in
@@ -372,6 +372,16 @@ impl BackendSettings {
             .directory()
             .filter(|_| self.queue == QueueSettings::Store);
         store_directory.or(self.queue.directory())
+    }
+
+    /// Returns the queue's settings if it is in PostgreSQL, in the same database as the claims.
+    pub fn shared_postgres(&self) -> Option<&PostgresQueueSettings> {
+        match (&self.store, &self.queue) {
+            (StoreSettings::Postgres(store), QueueSettings::Postgres(queue)) => {
+                (*store == queue.database).then_some(queue)
+            }
+            _ => None,
+        }
     }
 
     /// Returns whether the store or the queue is an external service.

@@ -7,9 +7,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hookgate_aws_backend::sqs::SeparateQueue;
-use hookgate_backend::queue::consume::QueueId;
+use hookgate_backend::queue::consume::{QueueId, QueuePolicy};
 use hookgate_history::HistorySettings;
 use hookgate_net::proxy::Proxy;
+use hookgate_postgres::DatabaseSettings;
+use hookgate_postgres_backend::PostgresQueue;
 use hookgate_providers::registry::Registry;
 use hookgate_providers::transforms;
 use hookgate_worker::hosted::{
@@ -39,6 +41,7 @@ impl WorkerSettings {
                 .cloned()
                 .collect(),
             claims_database: config.store.database_in_use().cloned(),
+            queue_database: config.queue.database_in_use().cloned(),
             programs: transforms::loader(
                 config
                     .plugins
@@ -77,7 +80,24 @@ impl WorkerQueue {
     pub fn separate(&self) -> &[SeparateQueue] {
         match self {
             Self::Sqs { separate, .. } => separate,
-            Self::Local | Self::Listener { .. } => &[],
+            Self::Local | Self::Postgres(_) | Self::Listener { .. } => &[],
+        }
+    }
+
+    /// Returns references to the secrets with which the queue is reached.
+    pub fn references(&self) -> &[SecretRef] {
+        match self {
+            Self::Listener { secret, .. } => std::slice::from_ref(secret),
+            Self::Postgres(queue) => queue.database.references(),
+            Self::Local | Self::Sqs { .. } => &[],
+        }
+    }
+
+    /// Returns whether the queue is an external service, which processes on several machines can share.
+    pub fn is_remote(&self) -> bool {
+        match self {
+            Self::Sqs { .. } | Self::Postgres(_) => true,
+            Self::Local | Self::Listener { .. } => false,
         }
     }
 
@@ -90,6 +110,7 @@ impl WorkerQueue {
                 separate: sqs.separate.clone(),
                 aws: sqs.aws.clone(),
             },
+            QueueSettings::Postgres(queue) => Self::Postgres(queue.clone()),
             QueueSettings::Store | QueueSettings::Embedded { .. } | QueueSettings::Memory => {
                 Self::Local
             }
@@ -152,13 +173,16 @@ pub(super) fn validate(settings: &Settings, problems: &mut Problems) {
     let sources = routed(&settings.sources, problems);
     let mut found = problems.none();
     found.add_all(sections.validate(&sources));
-    if sections.delivers() && settings.backend.queue == QueueSettings::Memory {
+    // A queue whose database is not defined has been reported, and is replaced by one in memory.
+    let is_defined = !problems.has_errors_in(&["queue"]) && !found.has_errors_in(&["queue"]);
+    if sections.delivers() && settings.backend.queue == QueueSettings::Memory && is_defined {
         let message = "the worker cannot read an in-memory queue\nhint: remove this key to use the embedded queue";
         found.add(Problem::error(KeyPath::new(&["queue", "kind"]), message));
     }
-    if sections.dead_letters().is_some() && !settings.backend.queue.is_remote() {
+    if sections.dead_letters().is_some() && !matches!(settings.backend.queue, QueueSettings::Sqs(_))
+    {
         let message =
-            "this key is ignored, because the dead letters of the embedded queue are always parked";
+            "this key is ignored, because the dead letters of this kind of queue are always parked";
         found.add(Problem::warning(
             KeyPath::new(&["worker", "dead_letters"]),
             message,
@@ -177,8 +201,31 @@ pub(super) fn validate(settings: &Settings, problems: &mut Problems) {
 pub struct WorkerParts {
     /// The destinations, routes, limits and parking store.
     pub plan: WorkerPlan,
-    /// The queues, if they are reached over the network.
+    /// The queues, if they are reached with the SQS protocol.
     pub queues: Option<RemoteQueues>,
+    /// The queue, if it is in PostgreSQL.
+    pub database_queue: Option<WorkerDatabaseQueue>,
+}
+
+/// A worker's queue in PostgreSQL, with the secrets of its database.
+#[derive(Clone)]
+pub struct WorkerDatabaseQueue {
+    database: DatabaseSettings,
+    /// The retention periods and the maximum number of receives.
+    pub policy: QueuePolicy,
+    window: Duration,
+}
+
+impl WorkerDatabaseQueue {
+    /// Creates the queue's client on the current Tokio runtime.
+    pub fn open(&self) -> PostgresQueue {
+        PostgresQueue::new(
+            self.database.clone(),
+            self.policy.clone(),
+            self.window,
+            None,
+        )
+    }
 }
 
 impl LoadedConfig {
@@ -208,12 +255,31 @@ impl LoadedConfig {
         let parts = plan.and_then(|plan| {
             let queues = self.remote_queues(plan.visibility(), environment);
             let queues = queues.map_err(|problem| problems.add(problem)).ok()?;
+            let database_queue = self.database_queue(environment);
             Some(WorkerParts {
+                database_queue: database_queue
+                    .map_err(|problem| problems.add(problem))
+                    .ok()?,
                 plan: plan.with_payloads(self.settings.payloads.clone()),
                 queues,
             })
         });
         (parts, self.located(problems))
+    }
+
+    fn database_queue(
+        &self,
+        environment: &impl Environment,
+    ) -> Result<Option<WorkerDatabaseQueue>, Problem> {
+        let WorkerQueue::Postgres(queue) = &self.settings.worker_queue else {
+            return Ok(None);
+        };
+        let error = |message| Problem::error(KeyPath::new(&["queue", "database"]), message);
+        Ok(Some(WorkerDatabaseQueue {
+            database: queue.database.settings(environment).map_err(error)?,
+            policy: queue.policy.clone(),
+            window: self.settings.timing.window,
+        }))
     }
 
     fn remote_queues(
@@ -222,7 +288,7 @@ impl LoadedConfig {
         environment: &impl Environment,
     ) -> Result<Option<RemoteQueues>, Problem> {
         Ok(match &self.settings.worker_queue {
-            WorkerQueue::Local => None,
+            WorkerQueue::Local | WorkerQueue::Postgres(_) => None,
             WorkerQueue::Sqs {
                 url,
                 dead_letters,

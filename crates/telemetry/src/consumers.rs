@@ -48,13 +48,13 @@ impl ConsumerMetrics {
         );
         to.register_with_unit(
             "oldest_message",
-            "Age of the oldest message in each embedded queue, as of the last poll",
+            "Age of the oldest message in each embedded or PostgreSQL queue, as of the last poll",
             Unit::Seconds,
             self.oldest.clone(),
         );
         to.register(
             "dead_letters",
-            "Messages in the embedded dead-letter queue, as of the last poll",
+            "Messages in the embedded or PostgreSQL dead-letter queue, as of the last poll",
             self.dead.clone(),
         );
         to.register(

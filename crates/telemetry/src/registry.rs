@@ -306,7 +306,7 @@ impl Telemetry {
         to.register(
             "pressure",
             "Backpressure level of the shared queue. New events are accepted from all tenants (0), only from tenants within their fair \
-             share (1), or from no tenant (2). The embedded queue limits only the tenants that filled it",
+             share (1), or from no tenant (2). Except with SQS, only the tenants that filled the queue are limited",
             self.pressure.clone(),
         );
         to.register_with_unit(

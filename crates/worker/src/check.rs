@@ -84,7 +84,7 @@ impl WorkerPlan {
             None
         };
         if parking.is_empty() {
-            problems.extend(Box::pin(self.check_recorded_queues(queues)).await);
+            problems.extend(Box::pin(self.check_recorded_queues(&queues.urls())).await);
         }
         problems.extend(parking);
         problems.extend(self.check_payloads().await);
@@ -112,10 +112,11 @@ impl WorkerPlan {
         problems
     }
 
-    async fn check_recorded_queues(&self, queues: &RemoteQueues) -> Option<Problem> {
+    /// Warns if the parking store has recorded only other queues than those with these URLs or names.
+    pub async fn check_recorded_queues(&self, urls: &[String]) -> Option<Problem> {
         let read = async |store: AnyParking| store.identity().await;
         let found = AnyParking::inspect(&self.parking, self.aws_proxy.clone(), read).await;
-        let message = found.ok()?.ok()?.changed_queue(&queues.urls())?;
+        let message = found.ok()?.ok()?.changed_queue(urls)?;
         Some(Problem::warning(KeyPath::new(&["parking"]), message))
     }
 

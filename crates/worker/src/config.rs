@@ -432,7 +432,11 @@ fn databases(file: &File, loader: &mut Loader<'_>) -> Vec<(String, DatabaseSetti
 fn databases_with_schema(file: &File) -> impl Iterator<Item = &String> {
     let users = file.all_destinations().map(|to| &to.section.database);
     users
-        .chain([&file.parking.database, &file.claims_database])
+        .chain([
+            &file.parking.database,
+            &file.claims_database,
+            &file.queue_database,
+        ])
         .chain(file.outbox.iter().map(|outbox| &outbox.database))
         .flatten()
 }

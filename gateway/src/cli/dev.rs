@@ -106,6 +106,10 @@ async fn create_backends(
                 .await?;
             let _ = writeln!(out, "the queue and its dead-letter queue exist");
         }
+        AnyQueue::Postgres(queue) => {
+            let migrated = queue.migrate().await.map_err(|error| error.to_string())?;
+            let _ = writeln!(out, "the queue's schema {migrated}");
+        }
         AnyQueue::Embedded(_) | AnyQueue::Memory(_) => {}
     }
     Ok(())

@@ -17,7 +17,7 @@ use hookgate_settings::secret::Environment;
 use zeroize::Zeroizing;
 
 use super::report_result;
-use template::Template;
+use template::{DATABASE_FILE, Template};
 
 /// The arguments of `init`.
 #[derive(Debug, clap::Args)]
@@ -29,6 +29,10 @@ pub struct InitCommand {
     /// for an SQS client]
     #[arg(long, value_name = "URL")]
     to: Option<String>,
+    /// Keep everything in this PostgreSQL database, so that several machines can share it. Takes a `postgres://` URL,
+    /// or `env:NAME` [default: none; everything is in local files]
+    #[arg(long, value_name = "URL")]
+    database: Option<String>,
     /// The name of the first tenant, which is part of the webhook's URL
     #[arg(long, value_name = "NAME", default_value = "acme", value_parser = name)]
     tenant: Name,
@@ -134,7 +138,9 @@ fn write(template: &Template<'_>) -> Result<Vec<FileOutcome>, String> {
             .iter()
             .filter(|problem| problem.severity == Severity::Error)
             .map(|problem| {
-                let flag = match problem.path.keys().last().map(String::as_str) {
+                let keys = problem.path.keys();
+                let flag = match keys.last().map(String::as_str) {
+                    _ if keys.first().is_some_and(|table| table == "databases") => "--database",
                     Some("url") => "--to",
                     Some("public_url") => "--public-url",
                     _ => "--option",
@@ -150,19 +156,23 @@ fn write(template: &Template<'_>) -> Result<Vec<FileOutcome>, String> {
     let shared = template
         .secrets()
         .filter(|(secret, _)| secret.kind != SecretKind::PublicKey);
-    let own = if template.init.to.is_some() {
-        ("app.key", "whsec_")
-    } else {
-        ("worker.key", "")
+    let own = match (&template.init.to, &template.init.database) {
+        (Some(_), _) => Some(("app.key", "whsec_")),
+        (None, None) => Some(("worker.key", "")),
+        (None, Some(_)) => None,
     };
     let mut secrets = Vec::new();
     for (file, prefix) in shared.map(|(_, file)| (file, "")).chain(
-        [own, ("admin.key", "hgt_"), ("encryption.key", "")]
+        own.into_iter()
+            .chain([("admin.key", "hgt_"), ("encryption.key", "")])
             .map(|(file, prefix)| (file.to_owned(), prefix)),
     ) {
         // Hexadecimal digits are valid in every encoding of a secret.
         let random = new_secret().ok_or("the system's random number generator failed")?;
         secrets.push((file, Zeroizing::new([prefix, &random].concat())));
+    }
+    if let Some(url) = template.secret_database_url() {
+        secrets.push((DATABASE_FILE.to_owned(), Zeroizing::new(url.to_owned())));
     }
     let secrets: Vec<_> = secrets
         .iter()
@@ -210,6 +220,11 @@ fn print(template: &Template<'_>, files: &[FileOutcome], out: &mut dyn Write) ->
         "\nThe console is at http://127.0.0.1:8082 and the management API at /api/v1 there. The admin token is in {}.",
         token.display()
     )?;
+    print_next_steps(template, &source, out)
+}
+
+fn print_next_steps(template: &Template<'_>, source: &str, out: &mut dyn Write) -> io::Result<()> {
+    let init = template.init;
     let named = if init.config == Path::new("hookgate.toml") {
         ""
     } else {
@@ -220,6 +235,13 @@ fn print(template: &Template<'_>, files: &[FileOutcome], out: &mut dyn Write) ->
         .secrets()
         .any(|(secret, _)| secret.kind != SecretKind::PublicKey);
     let steps = match init.to {
+        None if init.database.is_some() => [
+            (
+                "hookgate serve &",
+                "receives webhooks, which are parked until the file has a destination and a route",
+            ),
+            ("hookgate status", "shows what was received"),
+        ],
         Some(_) => [
             (
                 "hookgate serve &",
@@ -238,7 +260,11 @@ fn print(template: &Template<'_>, files: &[FileOutcome], out: &mut dyn Write) ->
         ("hookgate check", "reports what is still missing")
     };
     writeln!(out, "\nNext{named}:")?;
-    for (command, explanation) in [steps[0], test, steps[1]] {
+    let migrate = init
+        .database
+        .as_ref()
+        .map(|_| ("hookgate migrate", "creates the tables"));
+    for (command, explanation) in migrate.into_iter().chain([steps[0], test, steps[1]]) {
         writeln!(
             out,
             "  {command:<width$}   {explanation}",

@@ -13,7 +13,6 @@ use forward::EventForwarder;
 use history::HistoryFollower;
 use hookgate_net::forward::RequestMode;
 use hookgate_settings::Settings;
-use hookgate_settings::settings::WorkerQueue;
 use queue::QueueFollower;
 use serde_json::Value;
 
@@ -69,8 +68,7 @@ fn has_unconsumed_queue(
     settings: &Settings,
 ) -> Result<bool, AdminClientError> {
     let status = runtime()?.block_on(admin.get::<Value>("/status"));
-    Ok(!matches!(settings.worker_queue, WorkerQueue::Sqs { .. })
-        && status.is_ok_and(|status| status["worker"].is_null()))
+    Ok(!settings.worker_queue.is_remote() && status.is_ok_and(|status| status["worker"].is_null()))
 }
 
 impl ListenCommand {

@@ -70,7 +70,7 @@ pub(super) fn run(command: &QueueCommand, out: &mut dyn Write, err: &mut dyn Wri
     if settings.backend.queue_directory().is_none() {
         let _ = writeln!(
             err,
-            "error: only the embedded queue has access keys\nhint: consumers of SQS use AWS credentials"
+            "error: only the embedded queue has access keys\nhint: consumers of SQS or PostgreSQL use the credentials of that service"
         );
         return CONFIG;
     }

@@ -76,7 +76,8 @@ fn accept_loss(
         }
         LostStore::Parking => {
             let control = loaded.control_location()?;
-            stores::accept_parking_loss(&pair.with_control(settings, control))?
+            fetched.fetch_secrets(settings, settings.worker_queue.references());
+            stores::accept_parking_loss(&pair.with_control(settings, &fetched, control))?
         }
         LostStore::Control => super::control_store::accept_loss(&loaded)?,
     };

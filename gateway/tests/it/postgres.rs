@@ -1,5 +1,7 @@
 //! The claim store in PostgreSQL: its fixtures for the contract tests, and the behavior that only this store has.
 
+pub mod queue;
+
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -52,9 +54,12 @@ pub async fn direct() -> PostgresBench {
 
 /// Connects through PgBouncer in transaction mode.
 pub async fn pooled() -> PostgresBench {
+    PostgresBench::at(&pooler().url(&migrated().await.0.name))
+}
+
+fn pooler() -> &'static Postgres {
     static POOLER: OnceLock<Postgres> = OnceLock::new();
-    let pooler = POOLER.get_or_init(|| Postgres::shared().pooler().unwrap());
-    PostgresBench::at(&pooler.url(&migrated().await.0.name))
+    POOLER.get_or_init(|| Postgres::shared().pooler().unwrap())
 }
 
 impl Time for PostgresBench {

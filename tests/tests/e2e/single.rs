@@ -9,6 +9,7 @@ mod isolation;
 mod kills;
 mod limits;
 mod load;
+mod postgres_fleet;
 mod recovery;
 mod reload;
 mod replays;

@@ -14,7 +14,7 @@ use crate::event::Event;
 const MARKER: &str = "hookgate-damaged";
 
 /// The error with which a damaged event is parked.
-pub const DAMAGED: &str = "this event is damaged in the parking store, and cannot be sent: `parked skip` continues its key, \
+pub const DAMAGED: &str = "this event is damaged in the queue or the parking store, and cannot be sent: `parked skip` continues its key, \
     and the history may have a copy to replay; for a parking file, then run `hookgate repair`";
 
 /// Reads the JSON at the start of a damaged record, if that is still possible.

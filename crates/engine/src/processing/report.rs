@@ -3,8 +3,9 @@
 use hookgate_delivery::event::Event;
 use hookgate_delivery::history::loggable;
 use hookgate_delivery::parking::FailureRecord;
+use hookgate_delivery::parking::damaged;
 use hookgate_delivery::{clock, program};
-use hookgate_message::Received;
+use hookgate_message::{ReadError, Received};
 
 use super::{LOG_TARGET, WorkOutcome};
 use crate::telemetry::Telemetry;
@@ -35,6 +36,14 @@ pub(super) fn unattempted_at(destination: &str, error: String) -> FailureRecord 
         destination: destination.to_owned(),
         ..unattempted(error)
     }
+}
+
+/// Returns the failure of an event whose message cannot be read.
+pub(crate) fn unreadable(event: &Event, error: &ReadError) -> FailureRecord {
+    if event.is_damaged() {
+        return damaged::failure();
+    }
+    unattempted(error.to_string())
 }
 
 fn logged_error<'a>(event: &Event, failed: &'a FailureRecord) -> &'a str {

@@ -17,7 +17,7 @@ use hookgate_message::Received;
 use tokio::time::Instant;
 
 use super::attempts::{Origin, Selection, Undelivered};
-use super::report::{unattempted, unattempted_at};
+use super::report::{unattempted, unattempted_at, unreadable};
 use super::{Processor, WorkError, WorkLease};
 use crate::reshape::input::InputCache;
 use crate::reshape::script::Script;
@@ -73,7 +73,7 @@ impl<D: Deliver, P: Parking, H: WorkLease> SerialDelivery<'_, D, P, H> {
         let message = event.whole();
         let received = match Received::read_unresolved(&message) {
             Ok(received) => received,
-            Err(error) => return Ok(DeliveryResult::Dead(unattempted(error.to_string()), done)),
+            Err(error) => return Ok(DeliveryResult::Dead(unreadable(event, &error), done)),
         };
         let mut is_noted = false;
         let cache = InputCache::default();

@@ -36,7 +36,7 @@ pub(super) fn check(
             found.extend(payloads(settings).await);
         }
         found.extend(match worker {
-            Some(WorkerParts { plan, queues }) => plan.check_permissions(queues.as_ref()).await,
+            Some(WorkerParts { plan, queues, .. }) => plan.check_permissions(queues.as_ref()).await,
             None => parking_of_gateway(settings, fetched).await,
         });
         found

@@ -1,9 +1,8 @@
-//! Reports the loss of a history or payload directory. The embedded queue records their ids. With SQS, a file does.
+//! Reports the loss of a history or payload directory. The embedded queue records their ids. With a remote queue, a file does.
 
 use std::path::PathBuf;
 
 use hookgate_embedded::identity::QueueIdentity;
-use hookgate_settings::settings::WorkerQueue;
 use hookgate_settings::{Problem, Settings};
 use hookgate_telemetry::target;
 use hookgate_worker::hosted::StoreDirectories;
@@ -17,9 +16,9 @@ fn directories(settings: &Settings) -> StoreDirectories {
     StoreDirectories::inspect(history.as_deref(), payloads)
 }
 
-/// Returns the directory with the record for SQS. It is never the payload directory, which several machines may mount.
+/// Returns the directory with the record for a remote queue. It is never the payload directory, which several machines may mount.
 fn record_holder(settings: &Settings) -> Option<PathBuf> {
-    if !matches!(settings.worker_queue, WorkerQueue::Sqs { .. }) {
+    if !settings.worker_queue.is_remote() {
         return None;
     }
     let sections = &settings.worker.sections;

@@ -67,8 +67,8 @@ pub struct StorePair {
     pub(super) parking: ParkingSettings,
     pub(super) proxy: Option<Proxy>,
     pub(super) role: Role,
-    /// The URL of an SQS queue, and the control store that keeps its record.
-    sqs: Option<(String, Location)>,
+    /// The URL of a queue in SQS or PostgreSQL, and the control store that keeps its record.
+    remote: Option<(String, Location)>,
     delivers: bool,
     has_listener: bool,
 }
@@ -90,7 +90,7 @@ impl StorePair {
             parking,
             proxy: settings.secrets_at.proxy.clone(),
             role: settings.role,
-            sqs: None,
+            remote: None,
             delivers: settings.worker.sections.delivers(),
             has_listener: settings.consumers.is_some(),
         }
@@ -107,23 +107,37 @@ impl StorePair {
                 None => sections.control_location(environment).ok().flatten(),
             });
         Some(
-            Self::new(settings, sections.parking(environment).ok()?)
-                .with_control(settings, control),
+            Self::new(settings, sections.parking(environment).ok()?).with_control(
+                settings,
+                environment,
+                control,
+            ),
         )
     }
 
-    /// Uses the record in `control` if the queue is at SQS.
+    /// Uses the record in `control` if the queue is in SQS or PostgreSQL.
     #[must_use]
-    pub fn with_control(mut self, settings: &Settings, control: Option<Location>) -> Self {
-        if let WorkerQueue::Sqs { url, .. } = &settings.worker_queue {
-            self.sqs = control.map(|control| (url.clone(), control));
-        }
+    pub fn with_control(
+        mut self,
+        settings: &Settings,
+        environment: &impl Environment,
+        control: Option<Location>,
+    ) -> Self {
+        let url = match &settings.worker_queue {
+            WorkerQueue::Sqs { url, .. } => Some(url.clone()),
+            WorkerQueue::Postgres(queue) => {
+                let database = queue.database.settings(environment).ok();
+                database.map(|database| database.location())
+            }
+            WorkerQueue::Local | WorkerQueue::Listener { .. } => None,
+        };
+        self.remote = url.zip(control);
         self
     }
 
     /// Returns `None` for a parking file, because each worker has its own.
     pub(super) fn control_record(&self) -> Option<ControlRecord> {
-        let (url, control) = self.sqs.as_ref()?;
+        let (url, control) = self.remote.as_ref()?;
         self.parking_directory().is_none().then(|| ControlRecord {
             control: control.clone(),
             name: format!("{url} {}", self.location()),
@@ -197,7 +211,7 @@ impl StorePair {
             ),
             None => (self.location(), "restore it from the database's backup"),
         };
-        let owner = match &self.sqs {
+        let owner = match &self.remote {
             Some((url, _)) => format!("the queue {url}"),
             None => format!("the embedded queue in {queue}"),
         };
@@ -271,16 +285,17 @@ impl StorePair {
                 Ok(())
             }
             Some(_) => self.expect_parking_file(),
-            None if self.is_recorded() || self.sqs.is_some() => match block_on(self.inspect(false))
-            {
-                Err(
-                    lost @ IdentityError::Mismatch {
-                        kind: StoreMismatch::ParkingLost,
-                        ..
-                    },
-                ) => Err(lost),
-                _ => Ok(()),
-            },
+            None if self.is_recorded() || self.remote.is_some() => {
+                match block_on(self.inspect(false)) {
+                    Err(
+                        lost @ IdentityError::Mismatch {
+                            kind: StoreMismatch::ParkingLost,
+                            ..
+                        },
+                    ) => Err(lost),
+                    _ => Ok(()),
+                }
+            }
             None => Ok(()),
         }
     }

@@ -226,3 +226,53 @@ fn a_worker_needs_the_secrets_of_the_claim_stores_database_only_if_it_uses_that_
         assert_eq!(has_url, needs_url, "{role:?} {parking}");
     }
 }
+
+#[test]
+fn a_queue_in_postgres_reports_each_mistake_once() {
+    let rest = "[databases.main]\nurl = 'postgres://localhost/hookgate'\n[parking]\ndatabase = 'main'\n\
+        [destinations.app]\nurl = 'https://example.com/'\n[[routes]]\nto = ['app']\n";
+    for (queue, expected) in [
+        ("kind = 'postgres'", "this key is required"),
+        (
+            "kind = 'postgres'\ndatabase = 'mian'",
+            "there is no such database",
+        ),
+        ("database = 'main'", "only for a queue in PostgreSQL"),
+        (
+            "kind = 'postgres'\ndatabase = 'main'\npostgres.retention = '15days'",
+            "between 1 minute and 14 days",
+        ),
+        (
+            "kind = 'postgres'\ndatabase = 'main'\npostgres.max_receives = 0",
+            "the value is zero",
+        ),
+    ] {
+        let report = World::with_config(&format!("[queue]\n{queue}\n{rest}")).report();
+        assert!(
+            report.contains(expected) && !report.contains("in-memory"),
+            "{report}"
+        );
+    }
+}
+
+#[test]
+fn both_roles_need_the_secrets_of_the_queues_database_and_claims_outlive_its_retention() {
+    let text = "[queue]\nkind = 'postgres'\ndatabase = 'main'\npostgres.retention = '1day'\n\
+        [databases.main]\nurl = 'env:URL'\n";
+    for role in [Role::Gateway, Role::Worker] {
+        let settings = World::with_config(text)
+            .load()
+            .unwrap()
+            .for_role(role)
+            .settings;
+        assert!(
+            settings
+                .fixed_secrets()
+                .any(|at| at.to_string().contains("URL")),
+            "{role:?}"
+        );
+    }
+    let settings = World::with_config(text).load().unwrap().settings;
+    let lifetime = retention::follows_unknown(&settings.backend.queue);
+    assert_eq!(lifetime, Duration::from_hours((1 + 14 + 2) * 24));
+}

@@ -62,6 +62,7 @@ pub(super) fn backend(
         queue: queue::settings(
             &config.queue,
             config.store.kind,
+            sections,
             &config.aws,
             directory,
             problems,

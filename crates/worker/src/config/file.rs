@@ -61,6 +61,9 @@ pub(super) struct File {
     /// The name of the claim store's database in `hookgate.toml`.
     #[serde(skip)]
     pub claims_database: Option<String>,
+    /// The name of the queue's database in `hookgate.toml`.
+    #[serde(skip)]
+    pub queue_database: Option<String>,
 }
 
 impl File {
@@ -137,7 +140,7 @@ impl File {
         let mut others = self
             .all_destinations()
             .map(|declared| &declared.section.database)
-            .chain([&self.parking.database])
+            .chain([&self.parking.database, &self.queue_database])
             .chain(self.history.iter().map(|history| &history.database))
             .chain(self.api.iter().map(|api| &api.database));
         is_named(&self.claims_database) && !others.any(is_named)
@@ -249,7 +252,7 @@ pub struct WorkerTable {
     #[serde(deserialize_with = "time")]
     pub drain: Duration,
     /// With SQS: the URL of the dead-letter queue, whose messages the worker moves to the parking store. Default: they
-    /// stay in that queue. The dead letters of the embedded queue are always parked.
+    /// stay in that queue. The dead letters of the other queues are always parked.
     pub dead_letters: Option<String>,
     /// With `--role worker`: the address of the admin listener, so that both roles can run on one machine. Default:
     /// `admin.listen`.

@@ -104,6 +104,7 @@ enum QueueKind {
     #[default]
     Embedded,
     Sqs,
+    Postgres,
     Memory,
 }
 
@@ -175,7 +176,7 @@ pub(crate) fn queue_keys(path: &Path) -> Option<QueueKeys> {
             keys.extend(aws.endpoint.map(|endpoint| ("endpoint", endpoint)));
             Some(keys)
         }
-        QueueKind::Memory => None,
+        QueueKind::Postgres | QueueKind::Memory => None,
     }
 }
 
@@ -362,6 +363,12 @@ fn queues(
             loader.reject(key, bounds::queue_url(&url));
             let region = aws.region.or_else(|| QueueSettings::ambient_region(&url));
             (at(&url).with(region, aws.endpoint), None, None)
+        }
+        QueueKind::Postgres => {
+            let message = "this program cannot read a queue in PostgreSQL\n\
+                hint: add a destination to this file, and run `hookgate serve --role worker`";
+            loader.error(KeyPath::new(&["queue", "kind"]), message);
+            return None;
         }
         QueueKind::Memory => {
             let message = "an in-memory queue cannot be consumed\nhint: remove this key to use the embedded queue";

@@ -58,6 +58,8 @@ pub struct ParsedSections {
     pub queues: Vec<String>,
     /// `store.database`, if the claim store is in PostgreSQL.
     pub claims_database: Option<String>,
+    /// The name of the queue's database.
+    pub queue_database: Option<String>,
 }
 
 /// The worker's sections, before any secret is read.
@@ -104,6 +106,7 @@ impl WorkerSections {
             programs: Some(parsed.programs),
             gateway_queues: parsed.queues,
             claims_database: parsed.claims_database,
+            queue_database: parsed.queue_database,
             ..File::default()
         };
         Self {
@@ -171,9 +174,14 @@ impl WorkerSections {
         self.build(&mut loader);
         history::read(&self.file, &mut loader);
         control_location(&self.file, &mut loader);
-        if let Some(name) = &self.file.claims_database {
-            let at = KeyPath::new(&["store", "database"]);
-            database::named(&self.file, name, at, &mut loader);
+        for (section, name) in [
+            ("store", &self.file.claims_database),
+            ("queue", &self.file.queue_database),
+        ] {
+            if let Some(name) = name {
+                let at = KeyPath::new(&[section, "database"]);
+                database::named(&self.file, name, at, &mut loader);
+            }
         }
         let routes = routes::read(&self.file, &mut loader);
         let is_valid = loader.first_error.is_none();
@@ -240,6 +248,12 @@ impl WorkerSections {
     /// Returns the claim store's database, if it has one that is defined.
     pub fn claims_database(&self) -> Option<NamedDatabase> {
         let name = self.file.claims_database.as_ref()?;
+        NamedDatabase::find(&self.file, name, &self.directory)
+    }
+
+    /// Returns the queue's database, if it has one that is defined.
+    pub fn queue_database(&self) -> Option<NamedDatabase> {
+        let name = self.file.queue_database.as_ref()?;
         NamedDatabase::find(&self.file, name, &self.directory)
     }
 

@@ -137,7 +137,7 @@ impl<'a> ClaimSearch<'a> {
             self.matches = Some(match store {
                 AnyStore::DynamoDb(store) => Box::pin(scan_for(store, &events, report)).await?,
                 AnyStore::Redis(store) => Box::pin(scan_for(&**store, &events, report)).await?,
-                AnyStore::Postgres(store) => Box::pin(scan_for(store, &events, report)).await?,
+                AnyStore::Postgres(store) => Box::pin(scan_for(&**store, &events, report)).await?,
                 AnyStore::Embedded(_) | AnyStore::Memory(_) => return Ok(None),
             });
         }

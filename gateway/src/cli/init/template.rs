@@ -6,18 +6,28 @@ use hookgate_config::problem::KeyPath;
 use hookgate_net::address::{ip_literal, is_local_host, is_public};
 use hookgate_plugin_host::Manifest;
 use hookgate_plugin_host::manifest::SecretSpec;
+use hookgate_postgres::DatabaseSettings;
 use toml::Value;
 
 use super::InitCommand;
 
 const COMMON: &str = include_str!("hookgate.toml.txt");
+const LOCAL: &str = include_str!("local.toml.txt");
+const FLEET: &str = include_str!("fleet.toml.txt");
 const API: &str = include_str!("api.toml.txt");
 const WITHOUT_WORKER: &str = "\
 # Leaves the events in the queue. To have `hookgate serve` deliver them instead, remove this line and [queue.listen].
 destinations = false
 ";
+const FLEET_API: &str = "\
+# Keeps the tenants in the database. The directory `control` then has only a copy, for use during an outage.
+database = \"main\"
+";
 const CONSUMERS: &str = include_str!("consumers.toml.txt");
 const DESTINATION: &str = include_str!("destination.toml.txt");
+
+/// The secret file for the URL of a database.
+pub(super) const DATABASE_FILE: &str = "database.key";
 
 /// The endings of host names that are used only in private networks.
 const PRIVATE_DOMAINS: [&str; 5] = [".internal", ".local", ".lan", ".svc", ".home.arpa"];
@@ -44,23 +54,49 @@ impl Template<'_> {
         })
     }
 
+    /// Returns the URL of `--database` if it contains a password, and therefore belongs in [`DATABASE_FILE`].
+    pub fn secret_database_url(&self) -> Option<&str> {
+        let url = self.init.database.as_deref()?.trim();
+        let settings = DatabaseSettings::from_url(url).ok()?;
+        settings.has_password().then_some(url)
+    }
+
     pub fn text(&self) -> String {
-        let Some(url) = self.init.to.as_deref().map(str::trim) else {
-            return [
-                COMMON,
-                &[API, WITHOUT_WORKER].concat(),
-                CONSUMERS,
-                &self.source(),
-            ]
-            .join("\n");
+        let source = self.source();
+        let destination = self.destination();
+        let Some(url) = &self.init.database else {
+            return match destination {
+                Some(destination) => [COMMON, LOCAL, API, &source, &destination].join("\n"),
+                None => [
+                    COMMON,
+                    LOCAL,
+                    &[API, WITHOUT_WORKER].concat(),
+                    CONSUMERS,
+                    &source,
+                ]
+                .join("\n"),
+            };
         };
+        let url = match self.secret_database_url() {
+            Some(_) => format!("file:{DATABASE_FILE}"),
+            None => url.trim().to_owned(),
+        };
+        let stores = FLEET.replace("{url}", &Value::from(url).to_string());
+        let text = [COMMON, &stores, &[API, FLEET_API].concat(), &source].join("\n");
+        destination
+            .into_iter()
+            .fold(text, |text, destination| [text, destination].join("\n"))
+    }
+
+    fn destination(&self) -> Option<String> {
+        let url = self.init.to.as_deref()?.trim();
         // The URL is inserted last, because it may contain one of the other placeholders.
-        let destination = DESTINATION
+        let text = DESTINATION
             .replace("{tenant}", self.init.tenant.as_str())
             .replace("{provider}", &self.manifest.name)
             .replace("{allow_private}", &is_private(url).to_string())
             .replace("{url}", &Value::from(url).to_string());
-        [COMMON, API, &self.source(), &destination].join("\n")
+        Some(text)
     }
 
     fn source(&self) -> String {

@@ -15,6 +15,7 @@ use hookgate_process::clock::{Clock as _, ManualClock, SharedClock};
 use super::{QueueBench, StoreBench, Time, WINDOW};
 
 pub use crate::aws::bench::{both as aws, dynamodb, sqs};
+pub use crate::postgres::queue::bench::{direct as postgres_queue, pooled as pgbouncer_queue};
 pub use crate::postgres::{direct as postgres, pooled as pgbouncer};
 
 pub async fn redis() -> impl StoreBench {

@@ -92,6 +92,14 @@ impl FusedBench for super::bench::Bench<hookgate_embedded::Embedded> {
     }
 }
 
+impl FusedBench for crate::postgres::queue::bench::QueueFixture {
+    type Atomic = hookgate_postgres_backend::PostgresPair;
+
+    fn atomic(&self) -> &Self::Atomic {
+        &self.pair
+    }
+}
+
 async fn an_acceptance_writes_a_claim_and_a_message_atomically(bench: impl FusedBench) {
     let acceptance = bench.acceptance(&fresh("both"), "first");
     assert_eq!(bench.accept(&acceptance).await, AcceptResult::New);
@@ -220,26 +228,21 @@ macro_rules! pair {
     );)*};
 }
 
-pair!(memory, embedded, aws);
+pair!(memory, embedded, aws, postgres_queue, pgbouncer_queue);
 
 mod atomic {
-    use super::super::bench::embedded;
+    use super::*;
 
     macro_rules! atomic {
-        ($($case:ident),* $(,)?) => {$(
-            #[tokio::test]
-            async fn $case() {
-                super::$case(embedded().await).await;
-            }
-        )*};
+        ($($name:ident),*) => {$(contract!($name:
+            an_acceptance_writes_a_claim_and_a_message_atomically,
+            an_acceptance_looks_for_duplicates_inside_its_transaction,
+            an_open_record_is_closed_by_its_token_with_its_generation,
+            an_acceptance_sees_an_in_flight_claim_as_an_open_record,
+            accepting_an_already_sent_event_adds_no_message,
+            a_message_sent_by_an_acceptance_is_deduplicated_for_the_window,
+        );)*};
     }
 
-    atomic!(
-        an_acceptance_writes_a_claim_and_a_message_atomically,
-        an_acceptance_looks_for_duplicates_inside_its_transaction,
-        an_open_record_is_closed_by_its_token_with_its_generation,
-        an_acceptance_sees_an_in_flight_claim_as_an_open_record,
-        accepting_an_already_sent_event_adds_no_message,
-        a_message_sent_by_an_acceptance_is_deduplicated_for_the_window,
-    );
+    atomic!(embedded, postgres_queue, pgbouncer_queue);
 }

@@ -144,7 +144,7 @@ macro_rules! event_queue {
     );)*};
 }
 
-event_queue!(memory, embedded);
+event_queue!(memory, embedded, postgres_queue, pgbouncer_queue);
 
 // SQS has a five-minute deduplication window, which is too long for the regular tests to wait for.
 contract!(sqs:

@@ -30,7 +30,7 @@ use super::patience::{MovableLease, Patience, PendingMessages};
 use super::route_rules::RouteRules;
 use crate::processing::attempts::{AttemptResult, Origin, Selection, Undelivered};
 use crate::processing::fair_budget::{Demand, Grant};
-use crate::processing::report::{done_label, report_parked, unattempted};
+use crate::processing::report::{done_label, report_parked, unattempted, unreadable};
 use crate::processing::shared_message::SharedMessage;
 use crate::processing::{WorkError, WorkLease};
 use crate::routing::changes::without;
@@ -154,7 +154,7 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
         let routing = self.work.routing.load_full();
         let received = match message.read() {
             Ok(received) => received,
-            Err(error) => return Ok(Err(unattempted(error.to_string()))),
+            Err(error) => return Ok(Err(unreadable(event, &error))),
         };
         let result = match mode {
             DispatchMode::Held(backlog) => Some(FilterResult {

@@ -2,8 +2,34 @@
 
 use std::borrow::Cow;
 
-use hookgate_backend::store::{Claim, ClaimRequest, ClaimState, ClaimToken, rules};
+use hookgate_backend::store::{Claim, ClaimRequest, ClaimState, ClaimToken, StoreError, rules};
 use serde::{Deserialize, Serialize};
+use tokio_postgres::Row;
+
+/// The result of a batched statement for one key.
+pub(crate) struct Reply {
+    /// The database's time, in milliseconds since the Unix epoch.
+    pub now: u64,
+    pub is_inserted: bool,
+    /// The record as it was before the statement.
+    pub found: Option<Claim>,
+}
+
+impl Reply {
+    pub(crate) fn from_row(row: &Row) -> Result<Self, StoreError> {
+        Ok(Self {
+            now: row.get::<_, i64>(0).unsigned_abs(),
+            is_inserted: row.get(1),
+            found: decode_column(row, 2)?,
+        })
+    }
+}
+
+/// Reads a column that contains a record as JSON, or null.
+pub(crate) fn decode_column(row: &Row, column: usize) -> Result<Option<Claim>, StoreError> {
+    let found = row.get::<_, Option<&str>>(column).map(decode).transpose();
+    found.map_err(|error| StoreError::Refused(format!("a row of `claims` is damaged: {error}")))
+}
 
 #[derive(Serialize, Deserialize)]
 struct ClaimRow<'a> {
@@ -54,7 +80,7 @@ pub(crate) fn encode_request(request: &ClaimRequest) -> String {
     )
 }
 
-pub(crate) fn decode(text: &str) -> Result<Claim, serde_json::Error> {
+fn decode(text: &str) -> Result<Claim, serde_json::Error> {
     let row: ClaimRow<'_> = serde_json::from_str(text)?;
     let response = row.response.as_deref().map(serde_json::from_str);
     Ok(Claim {

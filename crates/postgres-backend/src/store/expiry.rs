@@ -6,8 +6,9 @@ use std::time::Duration;
 use tokio::time::sleep;
 use tokio_util::task::AbortOnDropHandle;
 
+use super::execute;
+use super::statements::DELETE_EXPIRED;
 use crate::client::Client;
-use crate::statements::DELETE_EXPIRED;
 
 const LOG_TARGET: &str = "hookgate::store::postgres";
 
@@ -22,7 +23,7 @@ pub(crate) fn start(client: &Arc<Client>) -> AbortOnDropHandle<()> {
     let client = Arc::clone(client);
     AbortOnDropHandle::new(tokio::spawn(async move {
         loop {
-            let wait = match client.execute(DELETE_EXPIRED, Vec::new()).await {
+            let wait = match execute(&client, DELETE_EXPIRED, Vec::new()).await {
                 Ok(deleted) if deleted.is_empty() => INTERVAL,
                 Ok(_) => PAUSE,
                 Err(error) => {

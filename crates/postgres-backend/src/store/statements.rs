@@ -50,6 +50,13 @@ pub(crate) const GET: &str = "
     SELECT now, false, (SELECT row_to_json(found)::text FROM {schema}.claims found WHERE found.key = input.key)
     FROM input, clock ORDER BY n";
 
+/// Like [`GET`], but locks the records, so that the commit waits until the synchronous standbys have them. A record is
+/// visible earlier than that if its own commit was cancelled while it waited for them.
+pub(crate) const GET_REPLICATED: &str = "
+    SELECT now, false,
+        (SELECT row_to_json(found)::text FROM {schema}.claims found WHERE found.key = input.key FOR KEY SHARE)
+    FROM input, clock ORDER BY n";
+
 /// Writes the second row if the record still equals the first. Every write changes one of the compared columns.
 pub(crate) const REPLACE: &str = "
     UPDATE {schema}.claims found SET
@@ -85,16 +92,3 @@ pub(crate) const DELETE_EXPIRED: &str = "
         )) RETURNING true
     )
     SELECT true FROM deleted LIMIT 1";
-
-/// Returns the settings that decide whether a commit can fail or be lost. Subscribers of logical replication are not standbys.
-pub(crate) const SERVER_SETTINGS: &str = "
-    SELECT now, current_setting('fsync')::boolean AS fsync,
-        current_setting('full_page_writes')::boolean AS full_page_writes,
-        current_setting('transaction_isolation') IN ('repeatable read', 'serializable') AS is_isolation_strict,
-        (current_setting('synchronous_standby_names') = '' OR current_setting('synchronous_commit') = 'local')
-            AND EXISTS (
-                SELECT FROM pg_stat_replication WHERE NOT EXISTS (
-                    SELECT FROM pg_replication_slots WHERE active_pid = pid AND slot_type = 'logical'
-                )
-            ) AS is_asynchronous
-    FROM clock";

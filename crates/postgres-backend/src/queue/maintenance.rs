@@ -1,0 +1,133 @@
+//! Deletes expired messages, and vacuums the queue's tables. Every process runs this, and one at a time does the work.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::time::Duration;
+
+use hookgate_backend::queue::consume::{QueueId, QueuePolicy};
+use hookgate_backend::store::StoreError;
+use hookgate_delivery::outcome::Failure;
+use hookgate_postgres::with_timeout;
+use hookgate_process::clock::{Clock as _, SystemClock};
+use tokio::time::{Instant, sleep};
+use tokio_postgres::types::Type;
+use tokio_util::task::AbortOnDropHandle;
+
+use super::LOG_TARGET;
+use crate::client::{Client, milliseconds, parameter, reason};
+
+/// The time between two rounds.
+const INTERVAL: Duration = Duration::from_secs(5);
+
+/// The number of messages after whose deletion a worker vacuums. Until then, each receive steps over their index entries,
+/// and autovacuum visits a table only once a minute.
+const VACUUM_THRESHOLD: u64 = 5000;
+
+const VACUUM_TIMEOUT: Duration = Duration::from_mins(10);
+
+const IS_OWNER: &str = "
+    SELECT FROM pg_class WHERE oid = '{schema}.queue_keys'::regclass AND pg_has_role(relowner, 'USAGE')";
+
+/// Truncation is left to autovacuum, because it locks the table.
+const VACUUM: &str = "
+    VACUUM (SKIP_LOCKED, TRUNCATE false) {schema}.queue_keys, {schema}.queue_messages, {schema}.queue_counts";
+
+/// The background tasks of one process.
+pub(super) struct Maintenance {
+    /// The number of messages that this process has deleted since it last vacuumed.
+    deleted: Arc<AtomicU64>,
+    _task: AbortOnDropHandle<()>,
+}
+
+impl Maintenance {
+    pub(super) fn start(client: &Arc<Client>, policy: &QueuePolicy) -> Self {
+        let deleted = Arc::new(AtomicU64::new(0));
+        let expiry = keep_expiring(Arc::clone(client), policy.clone());
+        let vacuum = keep_vacuuming(Arc::clone(client), Arc::clone(&deleted));
+        let task = tokio::spawn(async {
+            tokio::join!(expiry, vacuum);
+        });
+        Self {
+            deleted,
+            _task: AbortOnDropHandle::new(task),
+        }
+    }
+
+    pub(super) fn count_deletion(&self) {
+        self.deleted.fetch_add(1, Relaxed);
+    }
+}
+
+async fn keep_expiring(client: Arc<Client>, policy: QueuePolicy) {
+    let mut is_failing = false;
+    loop {
+        let result = expire(&client, &policy).await;
+        let was_failing = std::mem::replace(&mut is_failing, result.is_err());
+        match result {
+            Ok(true) => continue,
+            Err(error) if !was_failing => {
+                tracing::warn!(target: LOG_TARGET, "cannot delete expired messages: {}", reason(error));
+            }
+            Ok(false) | Err(_) => {}
+        }
+        sleep(INTERVAL).await;
+    }
+}
+
+/// Deletes and reports some of the expired messages. Returns whether there may be more.
+async fn expire(client: &Arc<Client>, policy: &QueuePolicy) -> Result<bool, StoreError> {
+    let now = Duration::from_millis(SystemClock.wall_ms());
+    let times = [now, policy.retention, policy.dead_retention];
+    let parameters = times.map(|time| parameter(milliseconds(time), Type::INT8));
+    let statement = "SELECT * FROM {schema}.queue_maintain($1, $2, $3)";
+    let rows = client.execute(statement, parameters.into()).await?;
+    for row in &rows {
+        let Some(tenant) = row.get::<_, Option<&str>>("owner") else {
+            continue;
+        };
+        let queue = if row.get("dead") {
+            QueueId::Dead
+        } else {
+            QueueId::Events
+        };
+        tracing::error!(
+            target: LOG_TARGET,
+            queue = queue.name(),
+            tenant,
+            messages = row.get::<_, i64>("expired"),
+            "unconsumed messages were deleted: they exceeded the retention period set in `queue.postgres`"
+        );
+    }
+    Ok(!rows.is_empty())
+}
+
+async fn keep_vacuuming(client: Arc<Client>, deleted: Arc<AtomicU64>) {
+    let mut took = Duration::ZERO;
+    loop {
+        // The indexes of a deep queue take longer, and must not occupy a connection for more than a tenth of the time.
+        sleep(INTERVAL.max(10 * took)).await;
+        let started_at = Instant::now();
+        if deleted.load(Relaxed) >= VACUUM_THRESHOLD {
+            deleted.store(0, Relaxed);
+            if let Err(error) = vacuum(&client).await {
+                tracing::warn!(target: LOG_TARGET, "cannot vacuum the queue's tables: {error}");
+            }
+        }
+        took = started_at.elapsed();
+    }
+}
+
+/// Vacuums the tables if the role owns them. Otherwise only autovacuum can.
+async fn vacuum(client: &Client) -> Result<(), Failure> {
+    let database = &client.database;
+    let connection = database.connection().await?;
+    let work = async {
+        let owned = connection.query_typed(&database.sql(IS_OWNER), &[]).await?;
+        if owned.is_empty() {
+            return Ok(());
+        }
+        connection.batch_execute(&database.sql(VACUUM)).await
+    };
+    let result = with_timeout(VACUUM_TIMEOUT, work).await;
+    connection.end(result)
+}

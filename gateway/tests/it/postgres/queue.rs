@@ -1,0 +1,274 @@
+//! The behavior of the queue in PostgreSQL that the contract tests do not cover: leases, fairness, limits and faults.
+
+pub mod bench;
+mod faults;
+
+use std::time::Duration;
+
+use bench::{QueueFixture, VISIBILITY, direct, pooled};
+use hookgate_backend::delivery::Message;
+use hookgate_backend::queue::consume::{QueueId, QueuePolicy};
+use hookgate_backend::queue::{EventQueue as _, SendResult, TenantId};
+use hookgate_delivery::broker::{Broker as _, BrokerError, Pulled};
+use hookgate_postgres::testing::until;
+use hookgate_postgres_backend::{PostgresBroker, PostgresQueue};
+use hookgate_process::clock::{Deadline, SharedClock, SystemClock};
+
+use crate::contract::{TTL, Time as _, fresh, message};
+
+const SECOND: Duration = Duration::from_secs(1);
+
+/// Returns a new message of the key `TENANT.KEY`.
+fn message_of(key: &str, body: &str) -> Message {
+    let mut message = message(&fresh("id"), key, body);
+    let tenant = key.split('.').next().unwrap();
+    let source = ("ce-source".into(), format!("/{tenant}/source"));
+    message.attributes.push(source);
+    message
+}
+
+async fn send(queue: &PostgresQueue, key: &str, bodies: &[&str]) {
+    let clock: SharedClock = std::sync::Arc::new(SystemClock);
+    for body in bodies {
+        let lease = Deadline::start(&clock, TTL);
+        let sent = queue.send(&message_of(key, body), &lease).await;
+        assert_eq!(sent.unwrap(), SendResult::New);
+    }
+}
+
+/// Receives without a pause.
+async fn receive(broker: &PostgresBroker, max: usize) -> Vec<Pulled> {
+    broker.pull_except(max, &[]).await.unwrap()
+}
+
+/// Returns `BODY:RECEIVES` for each message.
+fn summary(pulled: &[Pulled]) -> Vec<String> {
+    let events = pulled.iter().map(|pulled| &pulled.event);
+    events
+        .map(|event| format!("{}:{}", event.body, event.receives))
+        .collect()
+}
+
+fn is_lost(result: &Result<(), BrokerError>) -> bool {
+    matches!(result, Err(BrokerError::Lost(_)))
+}
+
+#[tokio::test]
+async fn a_leased_key_blocks_only_its_own_later_messages() {
+    for fixture in [direct().await, pooled().await] {
+        let queue = &fixture.pair.queue;
+        let [first, second] = [(); 2].map(|()| fixture.broker(QueueId::Events));
+        send(queue, "t.a", &["a1", "a2", "a3"]).await;
+        let leased = receive(&first, 2).await;
+        assert_eq!(summary(&leased), ["a1:1", "a2:1"]);
+        assert!(leased[0].event.sequence < leased[1].event.sequence);
+        send(queue, "t.b", &["b1"]).await;
+        assert_eq!(summary(&receive(&second, 10).await), ["b1:1"]);
+
+        first.delete(&leased[0].receipt).await.unwrap();
+        assert!(receive(&second, 10).await.is_empty());
+        first.delete(&leased[1].receipt).await.unwrap();
+        let last = receive(&second, 10).await;
+        assert_eq!(summary(&last), ["a3:1"]);
+        // The response to a deletion may be lost.
+        for _ in 0..2 {
+            second.delete(&last[0].receipt).await.unwrap();
+        }
+        let keys = "SELECT group_id FROM hookgate.queue_keys";
+        assert_eq!(fixture.sql.query(keys).await, "t.b");
+    }
+}
+
+#[tokio::test]
+async fn an_expired_lease_passes_to_another_worker_and_fences_the_first() {
+    let fixture = direct().await;
+    let [frozen, other] = [(); 2].map(|()| fixture.broker(QueueId::Events));
+    send(&fixture.pair.queue, "t.a", &["1", "2", "3"]).await;
+    let old = receive(&frozen, 10).await;
+    frozen.delete(&old[0].receipt).await.unwrap();
+    fixture.pass(VISIBILITY.saturating_sub(SECOND)).await;
+    frozen.hide(&old[1].receipt, 2 * SECOND).await.unwrap();
+    fixture.pass(SECOND).await;
+    assert!(receive(&other, 10).await.is_empty());
+
+    fixture.pass(SECOND).await;
+    assert!(is_lost(&frozen.hide(&old[1].receipt, VISIBILITY).await));
+    let new = receive(&other, 10).await;
+    assert_eq!(summary(&new), ["2:2", "3:2"]);
+    assert_eq!(new[0].event.sequence, old[1].event.sequence);
+    assert!(is_lost(&frozen.delete(&old[2].receipt).await));
+    frozen.hide(&old[1].receipt, Duration::ZERO).await.unwrap();
+    assert!(receive(&frozen, 10).await.is_empty());
+    // A success would let the first worker continue with the next message.
+    other.delete(&new[0].receipt).await.unwrap();
+    assert!(is_lost(&frozen.delete(&old[1].receipt).await));
+}
+
+#[tokio::test]
+async fn tenants_and_their_keys_are_served_in_turn() {
+    let fixture = direct().await;
+    let queue = &fixture.pair.queue;
+    let broker = fixture.broker(QueueId::Events);
+    for key in 0..12 {
+        send(queue, &format!("busy.{key}"), &["busy", "later"]).await;
+    }
+    send(queue, "a.key", &["a"]).await;
+    send(queue, "z.key", &["z"]).await;
+    send(queue, "z.other", &["z"]).await;
+    let mut served = Vec::new();
+    for _ in 0..4 {
+        served.extend(summary(&receive(&broker, 1).await));
+    }
+    assert_eq!(served, ["a:1", "busy:1", "z:1", "busy:1"]);
+
+    let skipping = broker.pull_except(10, &["busy".into()]).await.unwrap();
+    assert_eq!(summary(&skipping), ["z:1"]);
+    assert_eq!(summary(&receive(&broker, 10).await), ["busy:1"; 10]);
+}
+
+#[tokio::test]
+async fn a_message_that_is_never_deleted_becomes_a_dead_letter() {
+    let policy = QueuePolicy {
+        max_receives: 2,
+        ..QueuePolicy::default()
+    };
+    let fixture = QueueFixture::with(policy).await;
+    let [events, dead] = QueueId::ALL.map(|id| fixture.broker(id));
+    send(&fixture.pair.queue, "t.a", &["poison", "next"]).await;
+    for expected in [["poison:1", "next:1"], ["poison:2", "next:2"]] {
+        let pulled = receive(&events, 10).await;
+        assert_eq!(summary(&pulled), expected);
+        for Pulled { receipt, .. } in &pulled {
+            events.hide(receipt, Duration::ZERO).await.unwrap();
+        }
+    }
+    assert!(receive(&dead, 10).await.is_empty());
+    assert_eq!(summary(&receive(&events, 10).await), ["next:2"]);
+    let state = fixture.pair.queue.state().await.unwrap();
+    assert_eq!((state.depth.total(), state.dead_letters), (1, 1));
+
+    let letters = receive(&dead, 10).await;
+    assert_eq!(summary(&letters), ["poison:3"]);
+    dead.delete(&letters[0].receipt).await.unwrap();
+    assert_eq!(fixture.pair.queue.state().await.unwrap().dead_letters, 0);
+}
+
+#[tokio::test]
+async fn the_state_has_each_tenants_depth_and_the_age_of_the_oldest_message() {
+    let fixture = direct().await;
+    let queue = &fixture.pair.queue;
+    send(queue, "a.key", &["1", "2", "3"]).await;
+    fixture.pass(5 * SECOND).await;
+    send(queue, "b.key", &["1"]).await;
+    let broker = fixture.broker(QueueId::Events);
+    let pulled = broker.pull_except(2, &["b".into()]).await.unwrap();
+    broker.delete(&pulled[0].receipt).await.unwrap();
+
+    let mut state = queue.state().await.unwrap();
+    state.by_tenant.sort_by_key(|(_, depth)| *depth);
+    let expected = [(TenantId::named("b"), 1), (TenantId::named("a"), 2)];
+    assert_eq!(state.by_tenant, expected);
+    assert_eq!((state.depth.visible, state.depth.in_flight), (2, 1));
+    assert_eq!(state.oldest, 5 * SECOND);
+}
+
+#[tokio::test]
+async fn retention_deletes_only_expired_messages_with_their_keys_and_ids() {
+    let fixture = direct().await;
+    let queue = &fixture.pair.queue;
+    let sends = (0..300).map(|n| async move { send(queue, &format!("t.{n}"), &["old"]).await });
+    futures_util::future::join_all(sends).await;
+    fixture.pass(QueuePolicy::default().retention).await;
+    send(queue, "t.0", &["new"]).await;
+    queue.start_maintenance();
+    let remaining = "
+        SELECT (SELECT count(*) FROM hookgate.queue_keys), (SELECT count(*) FROM hookgate.queue_sent),
+            count(*), sum(messages)
+        FROM hookgate.queue_counts";
+    until(&fixture.sql, remaining, "1|1|1|1").await;
+    let pulled = receive(&fixture.broker(QueueId::Events), 10).await;
+    assert_eq!(summary(&pulled), ["new:1"]);
+}
+
+#[tokio::test]
+async fn a_database_clock_that_jumps_neither_empties_nor_stalls_the_queue() {
+    let fixture = direct().await;
+    let sql = &fixture.sql;
+    sql.query("UPDATE manual.clock SET ms = extract(epoch FROM now()) * 1000")
+        .await;
+    send(&fixture.pair.queue, "t.a", &["1"]).await;
+    sql.query("UPDATE manual.clock SET ms = 2 * ms").await;
+    let broker = fixture.broker(QueueId::Events);
+    until(sql, "SELECT max(backend) FROM hookgate.queue_counts", "0").await;
+    sql.query("UPDATE manual.clock SET ms = 1000").await;
+    send(&fixture.pair.queue, "t.a", &["2"]).await;
+    assert_eq!(summary(&receive(&broker, 10).await), ["1:1", "2:1"]);
+}
+
+#[tokio::test]
+async fn large_bodies_and_any_text_arrive_unchanged() {
+    let fixture = pooled().await;
+    let large = "\"\\ü😀\n".repeat(100_000);
+    let bodies = ["\n", large.as_str(), "'{,}\\u0000"];
+    let key = r#"t.'"{,}\"#;
+    send(&fixture.pair.queue, key, &bodies).await;
+    let broker = fixture.broker(QueueId::Events);
+    let pulled = receive(&broker, 10).await;
+    assert_eq!(pulled.len(), bodies.len());
+    for (Pulled { event, receipt }, body) in pulled.iter().zip(bodies) {
+        assert!(event.body == body && event.group() == key);
+        broker.delete(receipt).await.unwrap();
+    }
+}
+
+/// Returns the number of pages that a receive, its deletions and a reading of the depth touch.
+async fn pages_of_a_receive(fixture: &QueueFixture) -> u64 {
+    let work = "
+        SELECT (SELECT count(*) FROM hookgate.queue_update(false, keys, numbers, tokens, flags, hidden)),
+            hookgate.queue_state()
+        FROM (
+            SELECT array_agg(key) keys, array_agg(number) numbers, array_agg(1::bigint) tokens, array_agg(true) flags,
+                array_agg(NULL::bigint) hidden
+            FROM hookgate.queue_receive(false, 10, '', '{}', 30000, 5, 1)
+        ) received";
+    let explain = format!("EXPLAIN (ANALYZE, BUFFERS, FORMAT YAML) {work}");
+    let plan = fixture.sql.query(&explain).await;
+    let mut lines = plan.lines().map(str::trim);
+    let hits = lines.find_map(|line| line.strip_prefix("Shared Hit Blocks: "));
+    hits.unwrap().parse().unwrap()
+}
+
+#[tokio::test]
+async fn a_receive_reads_no_more_of_a_deep_queue_with_plans_made_for_an_empty_one() {
+    let fixture = direct().await;
+    let sql = &fixture.sql;
+    let fill = async |batches: &str, key: &str| {
+        sql.query(&format!(
+            "SELECT count(hookgate.queue_send(ids, groups, tenants, numbers, contents, 0, ids)) FROM (
+                 SELECT array_agg(batch || '.' || n) ids, array_agg({key}) groups, array_agg('t'::text) tenants,
+                     array_agg(0::bigint) numbers, array_agg(''::bytea) contents
+                 FROM generate_series({batches}) batch, generate_series(1, 64) n GROUP BY batch
+             ) batches"
+        ))
+        .await;
+    };
+    sql.query("VACUUM ANALYZE").await;
+    fill("1, 1", "'t.blocked'::text").await;
+    sql.query("SELECT hookgate.queue_receive(false, 1, '', '{}', 600000, 5, 2)")
+        .await;
+    fill("2, 2", "'t.' || n").await;
+    pages_of_a_receive(&fixture).await;
+    let shallow = pages_of_a_receive(&fixture).await;
+    assert!(shallow > 50, "{shallow}");
+
+    fill("100, 400", "'t.blocked'::text").await;
+    for first in [500, 550, 600] {
+        fill(
+            &format!("{first}, {first} + 49"),
+            "'t.' || batch || '.' || n",
+        )
+        .await;
+    }
+    let deep = pages_of_a_receive(&fixture).await;
+    assert!(deep < 3 * shallow, "{shallow} pages, then {deep}");
+}

@@ -1,0 +1,228 @@
+//! The queue in PostgreSQL under concurrency, damage, restores and unsafe settings.
+
+use std::collections::HashMap;
+use std::sync::{Arc, Mutex};
+
+use futures_util::future::join_all;
+use hookgate_backend::inspect::Inspect as _;
+use hookgate_backend::queue::consume::{QueueId, QueuePolicy};
+use hookgate_backend::store::ClaimToken;
+use hookgate_backend::{AcceptRequest, AcceptResult, AtomicAccept as _};
+use hookgate_backends::postgres::Postgres;
+use hookgate_delivery::broker::{Broker as _, Pulled};
+use hookgate_postgres::testing::{migrated, migrated_at, until};
+use hookgate_postgres_backend::{PostgresBroker, PostgresPair};
+use hookgate_process::clock::{Clock as _, SystemClock};
+
+use super::bench::{VISIBILITY, direct, open};
+use super::{message_of, receive, send, summary};
+use crate::contract::accepted;
+
+const WAITING: &str =
+    "SELECT count(*) FROM pg_stat_activity WHERE datname = current_database() AND wait_event =";
+
+fn acceptance(key: &str, body: &str) -> AcceptRequest {
+    let message = message_of(key, body);
+    AcceptRequest {
+        key: message.deduplication_id.clone(),
+        claim: accepted(SystemClock.wall_ms(), ClaimToken::new(), 0, ""),
+        message,
+        closes: None,
+    }
+}
+
+fn worker(pair: &PostgresPair) -> PostgresBroker {
+    PostgresBroker::new(Arc::clone(&pair.queue), QueueId::Events, VISIBILITY)
+}
+
+#[tokio::test]
+async fn concurrent_deliveries_share_commits() {
+    let (sql, _) = migrated().await;
+    let pair = open(&sql.url, QueuePolicy::default());
+    let results = join_all((0..200).map(|n| pair.accept(acceptance(&format!("t.{n}"), "-")))).await;
+    assert!(
+        results
+            .iter()
+            .all(|result| matches!(result, Ok(AcceptResult::New)))
+    );
+    let commits = "
+        SELECT count(*), count(DISTINCT claims.xmin::text) <= 20
+        FROM hookgate.claims JOIN hookgate.queue_messages ON queue_messages.xmin = claims.xmin
+            AND position(convert_to(key, 'UTF8') IN content) > 0";
+    assert_eq!(sql.query(commits).await, "200|t");
+}
+
+#[tokio::test]
+async fn a_message_that_commits_late_is_neither_overtaken_nor_stranded() {
+    let fixture = direct().await;
+    let queue = &fixture.pair.queue;
+    let broker = fixture.broker(QueueId::Events);
+    send(queue, "t.a", &["1"]).await;
+    let slow = Postgres::shared().connect(&fixture.sql.name).await.unwrap();
+    let copy = "
+        BEGIN; SELECT hookgate.queue_send('{slow}', ARRAY[group_id], ARRAY[tenant], ARRAY[checksum], ARRAY[content], 0, NULL)
+        FROM hookgate.queue_messages";
+    slow.query(copy).await;
+
+    // The worker does not wait for the open transaction, and does not remove the key that looks empty.
+    let first = receive(&broker, 10).await;
+    broker.delete(&first[0].receipt).await.unwrap();
+    assert!(receive(&broker, 10).await.is_empty());
+    let commit = async {
+        until(&fixture.sql, &format!("{WAITING} 'advisory'"), "1").await;
+        slow.query("COMMIT").await;
+    };
+    tokio::join!(send(queue, "t.a", &["2"]), commit);
+    assert_eq!(summary(&receive(&broker, 10).await), ["1:1", "2:1"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn competing_gateways_and_workers_keep_each_senders_order_and_leave_nothing_behind() {
+    const SENDERS: usize = 12;
+    const EVENTS: usize = 40;
+    let (sql, _) = migrated().await;
+    let pairs = [(); 3].map(|()| open(&sql.url, QueuePolicy::default()));
+    let senders = (0..SENDERS).map(async |sender| {
+        // Two senders share each key.
+        let key = format!("t{}.{}", sender % 3, sender % 6);
+        for n in 0..EVENTS {
+            let accepted =
+                pairs[(sender + n) % 3].accept(acceptance(&key, &format!("{sender} {n}")));
+            assert_eq!(accepted.await.unwrap(), AcceptResult::New);
+        }
+    });
+    let delivered = Mutex::new(Vec::new());
+    let workers = pairs.iter().map(async |pair| {
+        let broker = worker(pair);
+        while delivered.lock().unwrap().len() < SENDERS * EVENTS {
+            for Pulled { event, receipt } in broker.pull(3).await.unwrap() {
+                delivered.lock().unwrap().push(event);
+                broker.delete(&receipt).await.unwrap();
+            }
+        }
+    });
+    let all = async { tokio::join!(join_all(senders), join_all(workers)) };
+    tokio::time::timeout(2 * VISIBILITY, all).await.unwrap();
+
+    let mut next = HashMap::new();
+    let mut positions = HashMap::new();
+    for event in delivered.lock().unwrap().iter() {
+        let (sender, n) = event.body.split_once(' ').unwrap();
+        let expected = next.entry(sender.to_owned()).or_insert(0);
+        assert_eq!((n.parse(), event.receives), (Ok(*expected), 1));
+        *expected += 1;
+        let before = positions.insert(event.group().to_owned(), event.sequence.clone());
+        assert!(before.is_none_or(|before| before < event.sequence));
+    }
+    assert!(receive(&worker(&pairs[0]), 10).await.is_empty());
+    let left = "SELECT (SELECT count(*) FROM hookgate.queue_keys), coalesce(sum(messages), 0) FROM hookgate.queue_counts";
+    assert_eq!(sql.query(left).await, "0|0");
+}
+
+#[tokio::test]
+async fn a_damaged_message_is_replaced_and_spares_the_others() {
+    let fixture = direct().await;
+    send(&fixture.pair.queue, "t.a", &["one", "two"]).await;
+    let damage = "
+        UPDATE hookgate.queue_messages SET content = overlay(content PLACING 'x' FROM length(content))
+        WHERE sequence = (SELECT min(sequence) FROM hookgate.queue_messages)";
+    fixture.sql.query(damage).await;
+    let pulled = receive(&fixture.broker(QueueId::Events), 10).await;
+    assert_eq!(summary(&pulled), [":1", "two:1"]);
+    assert!(pulled[0].event.is_damaged() && !pulled[1].event.is_damaged());
+    assert_eq!(pulled[0].event.source(), "/t/source");
+}
+
+#[tokio::test]
+async fn a_queue_that_was_emptied_or_restored_continues_after_its_earlier_positions() {
+    let fixture = direct().await;
+    let queue = &fixture.pair.queue;
+    send(queue, "t.a", &["1", "2"]).await;
+    let position = "SELECT max(sequence) FROM hookgate.queue_messages";
+    let before: u64 = fixture.sql.query(position).await.parse().unwrap();
+    let empty = "TRUNCATE hookgate.queue_messages; ALTER SEQUENCE hookgate.queue_sequence RESTART";
+    fixture.sql.query(empty).await;
+    let broker = fixture.broker(QueueId::Events);
+    until(
+        &fixture.sql,
+        "SELECT count(*) FROM hookgate.queue_counts",
+        "0",
+    )
+    .await;
+
+    send(queue, "t.a", &["3"]).await;
+    let pulled = receive(&broker, 10).await;
+    assert_eq!(summary(&pulled), ["3:1"]);
+    let after: u64 = pulled[0].event.sequence.parse().unwrap();
+    assert!(before < after && after < 1 << 53, "{before} {after}");
+}
+
+#[tokio::test]
+async fn table_privileges_are_enough_and_a_strict_isolation_level_is_rejected() {
+    let (sql, _) = migrated().await;
+    let role = &sql.name;
+    sql.query(&format!(
+        "CREATE ROLE {role} LOGIN; ALTER ROLE {role} SET default_transaction_isolation = 'repeatable read';
+         GRANT USAGE ON SCHEMA hookgate TO {role};
+         GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA hookgate TO {role}"
+    ))
+    .await;
+    let url = sql.url.replace("postgres@", &format!("{role}@"));
+    let strict = open(&url, QueuePolicy::default());
+    let findings = strict.queue.inspect().await.findings;
+    let has = |is_error, text| {
+        let mut all = findings.iter();
+        all.any(|found| found.is_error() == is_error && found.message.contains(text))
+    };
+    assert!(has(true, "READ COMMITTED"), "{findings:?}");
+    assert!(has(
+        false,
+        "`fsync = off`, so a crash of its machine can lose events"
+    ));
+    let error = strict.accept(acceptance("t.a", "0")).await.unwrap_err();
+    assert!(error.to_string().contains("READ COMMITTED"), "{error}");
+
+    sql.query(&format!("ALTER ROLE {role} RESET ALL")).await;
+    let pair = open(&url, QueuePolicy::default());
+    pair.accept(acceptance("t.a", "1")).await.unwrap();
+    let broker = worker(&pair);
+    let pulled = receive(&broker, 10).await;
+    assert_eq!(summary(&pulled), ["1:1"]);
+    broker.delete(&pulled[0].receipt).await.unwrap();
+}
+
+#[tokio::test]
+async fn no_response_relies_on_a_commit_that_the_synchronous_standby_lacks() {
+    let primary = Postgres::start("synchronous_commit = off", &[]).unwrap();
+    let (sql, _) = migrated_at(&primary).await;
+    let pair = open(&sql.url, QueuePolicy::default());
+    let pair = Arc::new(pair);
+    // No standby exists, so each durable commit waits.
+    sql.query("ALTER SYSTEM SET synchronous_standby_names = 'absent'")
+        .await;
+    sql.query("SELECT pg_reload_conf()").await;
+    let first = acceptance("t.a", "1");
+    let waiting = format!("{WAITING} 'SyncRep'");
+    let cancel = "SELECT pg_terminate_backend(pid, 10000) FROM pg_stat_activity WHERE wait_event = 'SyncRep'";
+    let interrupt = async || {
+        until(&sql, &waiting, "1").await;
+        sql.query(cancel).await;
+    };
+    until(&sql, "SHOW synchronous_standby_names", "absent").await;
+    assert!(
+        tokio::join!(pair.accept(first.clone()), interrupt())
+            .0
+            .is_err()
+    );
+    assert_eq!(sql.query("SELECT count(*) FROM hookgate.claims").await, "1");
+
+    // The provider's retry finds the claim, which only this server has.
+    let mut retry = first.clone();
+    retry.claim.token = ClaimToken::new();
+    assert!(tokio::join!(pair.accept(retry), interrupt()).0.is_err());
+    assert!(
+        tokio::join!(pair.get_claim(&first.key), interrupt())
+            .0
+            .is_err()
+    );
+}
