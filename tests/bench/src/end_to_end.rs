@@ -7,6 +7,7 @@
 mod application;
 pub mod endless_template;
 pub mod noisy_tenant;
+pub mod postgres;
 mod qhook;
 pub mod relay;
 pub mod sustained;
@@ -15,6 +16,8 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use application::Application;
+use hookgate_backends::postgres::{Postgres, Sql};
+use hookgate_consumer::DatabaseSettings;
 use http::{StatusCode, Uri};
 use serde_json::json;
 use tempfile::TempDir;
@@ -54,6 +57,9 @@ enum Server<'a> {
         program: &'a str,
         journal: &'a str,
     },
+    /// Like `Minimal`, with the claims, the queue and the parking store in PostgreSQL.
+    Postgres(&'a str, &'a Postgres),
+    QhookOnPostgres(&'a str, &'a Postgres),
     Relay,
 }
 
@@ -72,6 +78,7 @@ struct Deployment {
     provider: Provider,
     application: Application,
     directory: TempDir,
+    database: Option<Sql>,
 }
 
 impl Server<'_> {
@@ -79,22 +86,35 @@ impl Server<'_> {
         let application = Application::start(events).await?;
         let directory = tempfile::tempdir()?;
         let to = (work != Work::Accept).then_some(application.address);
+        let minimal = |program, stores: &str| {
+            let routes = to.map_or_else(String::new, |to| destination(&format!("http://{to}")));
+            let text = format!("{HEAD}{UNLIMITED}{stores}[tenants.t]\n{SOURCE}{routes}");
+            Program::serve(program, directory.path(), &text)
+        };
+        let mut database = None;
         let program = match self {
             Self::Initialized(program) => {
                 Program::initialize(program, directory.path(), application.address)?
             }
-            Self::Minimal(program) => {
-                let routes = to.map_or_else(String::new, |to| destination(&format!("http://{to}")));
-                let text = format!("{HEAD}{UNLIMITED}[tenants.t]\n{SOURCE}{routes}");
-                Program::serve(program, directory.path(), &text)?
+            Self::Minimal(program) => minimal(program, "")?,
+            Self::Postgres(program, server) => {
+                let url = &database.insert(server.database().await?).url;
+                DatabaseSettings::from_url(url)?.migrate().await?;
+                minimal(program, &postgres::stores(url))?
             }
             Self::Qhook { program, journal } => {
-                qhook::start(program, journal, directory.path(), to).await?
+                let database = qhook::sqlite(journal, directory.path())?;
+                qhook::start(program, database, directory.path(), to).await?
+            }
+            Self::QhookOnPostgres(program, server) => {
+                let url = &database.insert(server.database().await?).url;
+                let database = json!({ "driver": "postgres", "url": url, "max_connections": 20 });
+                qhook::start(program, database, directory.path(), to).await?
             }
             Self::Relay => relay::start(application.address)?,
         };
         let mut provider = Provider::new(program.addresses[0], events);
-        if matches!(self, Self::Qhook { .. }) {
+        if matches!(self, Self::Qhook { .. } | Self::QhookOnPostgres(..)) {
             provider.path = Uri::from_static("/webhooks/github");
             provider.accepted = StatusCode::OK;
         }
@@ -103,6 +123,7 @@ impl Server<'_> {
             provider,
             application,
             directory,
+            database,
         })
     }
 

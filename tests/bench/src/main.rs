@@ -8,6 +8,7 @@
 //! | `end-to-end`, `relay` | measure the path from provider to application beside qhook and a plain relay (see [`end_to_end`]) |
 //! | `compare` | compares two builds on that work |
 //! | `sustained` | looks for pauses and growth under a long load |
+//! | `postgres-queue`, `postgres-depth` | measure the claims and the queue in PostgreSQL, and a receive from a deep queue |
 //! | `endless-template` | measures the delay that one tenant's looping template causes for others |
 //! | `noisy-tenant` | fails if a tenant that exhausts disk, memory and history affects another |
 //! | `idle`, `connections`, `tenants`, `fill` | measure start time, memory and disk use (see [`footprint`]) |
@@ -55,6 +56,7 @@ mod open_loop;
 mod parking;
 mod plot;
 mod postgres;
+mod postgres_depth;
 mod program;
 mod provider;
 mod queue;
@@ -86,7 +88,8 @@ use ring::hmac;
 static ALLOCATOR: MiMalloc = MiMalloc;
 
 const USAGE: &str = "ladder end-to-end HOOKGATE QHOOK ROUNDS OUTPUT.json, ladder relay ADDRESS, \
-    ladder compare HOOKGATE HOOKGATE [ROUNDS], ladder sustained HOOKGATE SECONDS, ladder endless-template HOOKGATE, \
+    ladder compare HOOKGATE HOOKGATE [ROUNDS], ladder sustained HOOKGATE SECONDS [postgres], ladder endless-template HOOKGATE, \
+    ladder postgres-queue HOOKGATE QHOOK ROUNDS, ladder postgres-depth MESSAGES, \
     ladder noisy-tenant HOOKGATE SECONDS, \
     ladder idle HOOKGATE, ladder connections HOOKGATE COUNT, ladder tenants HOOKGATE COUNT [all-metrics], \
     ladder fill HOOKGATE MESSAGES [with-claims], \
@@ -152,7 +155,13 @@ fn measure(arguments: &[&str]) -> queue::Result<()> {
         ["relay", application] => end_to_end::relay::serve(application.parse()?),
         ["compare", old, new] => end_to_end::compare([old, new], 3),
         ["compare", old, new, rounds] => end_to_end::compare([old, new], number(rounds)),
-        ["sustained", gateway, seconds] => end_to_end::sustained::measure(gateway, number(seconds)),
+        ["sustained", gateway, seconds, ref store @ ..] if matches!(store, [] | ["postgres"]) => {
+            end_to_end::sustained::measure(gateway, number(seconds), !store.is_empty())
+        }
+        ["postgres-queue", gateway, qhook, rounds] => {
+            end_to_end::postgres::measure(gateway, qhook, number(rounds))
+        }
+        ["postgres-depth", depth] => postgres_depth::measure(number(depth)),
         ["endless-template", gateway] => end_to_end::endless_template::measure(gateway),
         ["noisy-tenant", gateway, seconds] => {
             end_to_end::noisy_tenant::measure(gateway, number(seconds))

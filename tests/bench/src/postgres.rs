@@ -32,11 +32,17 @@ const IN_DATABASE: &str = "parking.database = 'a'";
 
 /// Runs `pgbench` to insert copies of a row that the worker wrote, and returns the elapsed time.
 fn pgbench(sql: &Sql, row: &str) -> Result<Duration> {
-    let script = tempfile::NamedTempFile::new()?;
     let insert =
         format!("INSERT INTO hookgate.webhook_events OVERRIDING USER VALUE VALUES ({row})");
-    std::fs::write(&script, insert)?;
-    let options = format!("-n -c 10 -j 2 -t {} -M prepared -f", ROUND_EVENTS / 10);
+    let rate = pgbench_rate(sql, &insert, &format!("-c 10 -t {}", ROUND_EVENTS / 10))?;
+    Ok(Duration::from_secs_f64(f64::from(ROUND_EVENTS) / rate))
+}
+
+/// Returns the transactions per second of a prepared statement. `options` sets the clients and the length of the run.
+pub fn pgbench_rate(sql: &Sql, statement: &str, options: &str) -> Result<f64> {
+    let script = tempfile::NamedTempFile::new()?;
+    std::fs::write(&script, statement)?;
+    let options = format!("-n {options} -j 2 -M prepared -f");
     let mut command = Command::new(program("pgbench")?);
     let result = command
         .args(options.split(' '))
@@ -48,8 +54,7 @@ fn pgbench(sql: &Sql, row: &str) -> Result<Duration> {
         .split_whitespace()
         .skip_while(|word| *word != "tps")
         .nth(2);
-    let rate: f64 = rate.ok_or(&*output)?.parse()?;
-    Ok(Duration::from_secs_f64(f64::from(ROUND_EVENTS) / rate))
+    Ok(rate.ok_or(&*output)?.parse()?)
 }
 
 async fn worker(

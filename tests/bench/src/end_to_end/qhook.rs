@@ -11,37 +11,42 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use serde_json::json;
+use serde_json::{Value, json};
 use tokio::net::{TcpListener, TcpStream};
 
 use crate::decision::SECRET;
 use crate::program::Program;
 use crate::queue::Result;
 
-/// Starts qhook with a SQLite `journal` mode. Without an application, the events stay in a queue.
-pub async fn start(
-    qhook: &str,
-    journal: &str,
-    directory: &Path,
-    application: Option<SocketAddr>,
-) -> Result<Program> {
+/// Creates an SQLite database with a `journal` mode, and returns qhook's settings for it.
+pub fn sqlite(journal: &str, directory: &Path) -> Result<Value> {
     rusqlite::Connection::open(directory.join("qhook.db"))?.query_row(
         &format!("PRAGMA journal_mode = {journal}"),
         [],
         |row| row.get::<_, String>(0),
     )?;
+    // SQLite has one writer, and further connections sleep while they wait for its lock.
+    Ok(json!({ "driver": "sqlite", "max_connections": 1 }))
+}
+
+/// Starts qhook with these settings for its `database`. Without an application, the events stay in a queue.
+pub async fn start(
+    qhook: &str,
+    database: Value,
+    directory: &Path,
+    application: Option<SocketAddr>,
+) -> Result<Program> {
     // In the namespace every user appears as root, so `free_port` could open the counter of another user.
     let address = TcpListener::bind("127.0.0.1:0").await?.local_addr()?;
     let token = uuid::Uuid::now_v7().to_string();
     let mut config = json!({
-        // SQLite has one writer, and further connections sleep while they wait for its lock.
-        "database": { "driver": "sqlite", "max_connections": 1 },
         "server": { "port": address.port(), "max_inbound": 1000, "allow_private_urls": true },
         "api": { "auth_token": token, "metrics_auth_token": token },
         // The worker pauses for 50 ms after each batch, so the default of 10 allows only 200 events per second.
         "worker": { "max_concurrency": 1000, "batch_size": 1000 },
         "sources": { "github": { "type": "webhook", "verify": "github", "secret": SECRET } },
     });
+    config["database"] = database;
     let (section, key, value) = match application {
         Some(application) => ("handlers", "url", format!("http://{application}")),
         None => ("queues", "api_key", token),

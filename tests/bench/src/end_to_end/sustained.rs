@@ -2,6 +2,8 @@
 
 use std::time::{Duration, Instant};
 
+use hookgate_backends::postgres::Postgres;
+
 use super::{Deployment, EVENT_RATE, SECOND, SIGNED_EVENTS, Server, Work, alternate, half};
 use crate::ms;
 use crate::open_loop::{Latencies, WARM_UP};
@@ -9,6 +11,8 @@ use crate::program::disk_use;
 use crate::provider::{DISTINCT, Events};
 use crate::queue::Result;
 use crate::report::{self, MISSING, Table, float, mebibytes, medians};
+
+const QUEUE_BYTES: &str = "SELECT sum(pg_total_relation_size(oid)) FROM pg_class WHERE relkind = 'r' AND relname LIKE 'queue%'";
 
 const COLUMNS: [&str; 8] = [
     "p50 ms",
@@ -38,7 +42,10 @@ async fn sample(
         tokio::time::sleep_until(end.into()).await;
         // This thread also sends the load, so it must not wait for the disk.
         let directory = deployment.directory.path().to_owned();
-        let disk = mebibytes(tokio::task::spawn_blocking(move || disk_use(&directory)).await?);
+        let disk = mebibytes(match &deployment.database {
+            Some(sql) => sql.query(QUEUE_BYTES).await.parse()?,
+            None => tokio::task::spawn_blocking(move || disk_use(&directory)).await?,
+        });
         let memory = deployment.program.mebibytes("VmRSS:")?;
         eprintln!("minute {minute}: {memory:.0} MiB of memory, {disk:.0} MiB on disk");
         samples.push((
@@ -49,9 +56,15 @@ async fn sample(
     Ok(samples)
 }
 
+/// With `in_postgres`, the disk use is that of the queue's tables.
 #[tokio::main(flavor = "current_thread")]
-pub async fn measure(program: &str, seconds: u32) -> Result<()> {
-    let server = Server::Minimal(program);
+pub async fn measure(program: &str, seconds: u32, in_postgres: bool) -> Result<()> {
+    let postgres = in_postgres.then(|| Postgres::start("", &[])).transpose()?;
+    let server = postgres
+        .as_ref()
+        .map_or(Server::Minimal(program), |postgres| {
+            Server::Postgres(program, postgres)
+        });
     let events = Events::sign(SIGNED_EVENTS, DISTINCT);
     let [rounds] = alternate(
         &[("the maximum rate", server, &events, Work::Deliver)],
