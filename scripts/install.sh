@@ -43,6 +43,11 @@ apt_get() {
         as_root env DEBIAN_FRONTEND=noninteractive RUNLEVEL=1 apt-get install -y -qq "$@"
 }
 
+# postgres_install WHY: installs the PostgreSQL server, whose programs Debian does not put on the PATH.
+postgres_install() {
+    ls /usr/lib/postgresql/*/bin/initdb >/dev/null 2>&1 || command -v initdb >/dev/null 2>&1 || apt_install "$1" postgresql
+}
+
 # pip_install REQUIREMENTS DIRECTORY WHAT [OPTION]: creates a virtual environment with exactly the listed packages.
 pip_install() {
     if [ -x "$2/bin/python" ] && cmp -s "$1" "$2/requirements.txt"; then
@@ -84,7 +89,8 @@ npm_ci() {
 }
 
 # conda_install PACKAGE VERSION BUILD SHA256 DIRECTORY PROGRAM WHY: installs DIRECTORY/bin/PROGRAM from conda-forge,
-# unless PROGRAM is on the PATH. BUILD and SHA256 are those of the package for linux-64.
+# unless PROGRAM is on the PATH. BUILD and SHA256 are those of the package for linux-64. For a package in conda's older
+# format, append .tar.bz2 to BUILD.
 conda_install() (
     package=$1 version=$2 build=$3 checksum=$4 prefix=$5 program=$6 why=$7
     case $prefix in /*) ;; *) prefix=$PWD/$prefix ;; esac
@@ -101,17 +107,20 @@ conda_install() (
     say "installing $package $version, $why"
     if installer=$(command -v micromamba || command -v mamba || command -v conda); then
         try "$package (conda-forge)" "$installer" create -q -y -p "$prefix" \
-            --override-channels -c conda-forge "$package=$version=$build"
+            --override-channels -c conda-forge "$package=$version=${build%.tar.bz2}"
     else
-        { command -v curl && command -v unzip && command -v zstd; } >/dev/null ||
-            apt_install "which download and unpack $package" curl unzip zstd
-        # A package is a ZIP archive, so a program that uses no other package needs no conda.
+        { command -v curl && command -v unzip && command -v zstd && command -v bzip2; } >/dev/null ||
+            apt_install "which download and unpack $package" curl unzip zstd bzip2
+        # A package is an ordinary archive, so a program that uses no other package needs no conda.
+        case $build in *.tar.bz2) file=$package-$version-$build ;; *) file=$package-$version-$build.conda ;; esac
         mkdir -p "$prefix"
-        try "$package (curl)" curl -fsSL -o "$prefix/package.zip" \
-            "https://conda.anaconda.org/conda-forge/linux-64/$package-$version-$build.conda"
-        echo "$checksum  $prefix/package.zip" | sha256sum -c --quiet || fail "the $package package has the wrong checksum"
-        unzip -p "$prefix/package.zip" 'pkg-*' | tar --zstd -x -C "$prefix" "bin/$program"
-        rm "$prefix/package.zip"
+        try "$package (curl)" curl -fsSL -o "$prefix/$file" "https://conda.anaconda.org/conda-forge/linux-64/$file"
+        echo "$checksum  $prefix/$file" | sha256sum -c --quiet || fail "the $package package has the wrong checksum"
+        case $file in
+        *.conda) unzip -p "$prefix/$file" 'pkg-*' | tar --zstd -x -C "$prefix" "bin/$program" ;;
+        *) tar -xjf "$prefix/$file" -C "$prefix" "bin/$program" ;;
+        esac
+        rm "$prefix/$file"
     fi
     touch "$prefix/version-$version"
 )

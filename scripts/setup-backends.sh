@@ -8,8 +8,7 @@ cd "$(dirname "$0")/.."
 target=${CARGO_TARGET_DIR:-target}
 
 command -v redis-server >/dev/null 2>&1 || apt_install "which the tests use as a claim store" redis-server
-ls /usr/lib/postgresql/*/bin/initdb >/dev/null 2>&1 || command -v initdb >/dev/null 2>&1 ||
-    apt_install "which the tests use as a database" postgresql
+postgres_install "which the tests use as a database"
 PATH=$PATH:/usr/sbin command -v pgbouncer >/dev/null 2>&1 || apt_install "which the tests use as a connection pooler" pgbouncer
 PATH=$PATH:/usr/sbin command -v nginx >/dev/null 2>&1 || apt_install "which the tests use as a reverse proxy" nginx-light
 PATH=$PATH:/usr/sbin command -v haproxy >/dev/null 2>&1 || apt_install "which the tests use as a load balancer" haproxy
