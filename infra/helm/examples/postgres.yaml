@@ -1,0 +1,23 @@
+# A fleet on PostgreSQL. The Secret `hookgate` has the keys DATABASE_URL and ADMIN_TOKEN.
+image:
+  repository: registry.example/hookgate
+  tag: dev
+
+config:
+  tenants:
+    acme:
+      sources:
+        github:
+          plugin: github
+          secrets:
+            secret: [file:/secrets/GITHUB_WEBHOOK_SECRET]
+      destinations:
+        orders:
+          url: http://orders.shop.svc:8000/events
+          allow_private: true
+      routes:
+        - to: [orders]
+
+gateway:
+  secrets:
+    - name: hookgate-sources
