@@ -17,10 +17,10 @@ BINDINGS := --locked --manifest-path scripts/bindings/Cargo.toml --target-dir $(
 # The benchmark of log libraries, which is a separate workspace.
 LOGS := --locked --manifest-path tests/bench/logs/Cargo.toml --target-dir $(TARGET)/bench/logs
 
-.PHONY: help setup backends build plugins bindings languages demo console story shop docs test-programs test test-backends \
+.PHONY: help setup backends build plugins bindings languages demo demo-fleet console story shop docs test-programs test test-backends \
 	test-console test-freshness test-scripts install-check chaos model fuzz bench bench-compare bench-logs \
 	lint lint-docs lint-bindings lint-workflows lint-logs deny semver \
-	infra-check infra-plans infra-docs infra-image infra-e2e package package-check package-machine clean clean-cache
+	infra-check infra-plans infra-docs infra-image infra-helm infra-e2e package package-check package-machine clean clean-cache
 
 help: ## List the targets
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  make %-15s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -54,6 +54,10 @@ else
 		cargo build $(CARGO_FLAGS) $(PROGRAMS) --config scripts/demo.toml --target-dir $(TARGET)/demo
 	$(TARGET)/demo/debug/demo $(DEMO)
 endif
+
+demo-fleet: build ## Run two gateways and two workers on PostgreSQL, kill one of each, and verify every event's delivery and order
+	@. scripts/install.sh && postgres_install "which stores the fleet's claims and queue"
+	@scripts/demo_fleet.py
 
 console: build ## Serve the web console with sample tenants and live traffic, and print a sign-in link
 	@. scripts/install.sh && { command -v node >/dev/null || apt_install "which sends the sample traffic" nodejs; }
@@ -223,6 +227,9 @@ infra-docs: ## Regenerate the tables of variables and outputs in infra/
 infra-image: build ## Assemble the image's root filesystem and run it unprivileged and read-only (needs no Docker)
 	@infra/tests/setup.sh
 	@infra/image/test.sh
+
+infra-helm: build ## Install the Helm chart in a Kubernetes API server, and run its commands and the Compose fleet's as processes
+	@infra/helm/test.sh
 
 infra-e2e: backends plugins ## Apply the Terraform modules to an AWS emulator, run gateway and workers on them, and follow the runbook
 	@infra/tests/end-to-end.sh

@@ -1,0 +1,318 @@
+"""Tests the Helm chart and the Compose fleet. No pod or container runs: their commands run as ordinary processes.
+
+test.sh installs the tools, and runs this file.
+"""
+
+import json
+import os
+import secrets
+import signal
+import subprocess
+import tomllib
+from base64 import b64encode
+from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
+from hashlib import sha256
+from pathlib import Path
+
+from cluster import Cluster, Json, Namespace, Pod
+
+from fleet import HOOKGATE, ComposeServices, Event, Fleet, report, request, require, run, running_fleet
+
+HERE = Path(__file__).resolve().parent
+CHART = HERE / "hookgate"
+POSTGRES = HERE / "examples/postgres.yaml"
+AWS = HERE / "examples/aws.yaml"
+DESTINATION = "http://orders.shop.svc:8000/events"
+# The contents of the Secrets.
+ADMIN_TOKEN, API_TOKEN, ENCRYPTION_KEY, PASSWORD, WEBHOOK_SECRET = SECRETS = [secrets.token_hex() for _ in range(5)]
+
+# Each setting that Helm must reject, with a word that its error must contain.
+BAD_VALUES = [
+    (POSTGRES, "image.repository=", "repository"),
+    (POSTGRES, "image.tag=a b", "tag"),
+    (POSTGRES, "backend=kafka", "backend"),
+    (POSTGRES, "backend=aws", "queue"),
+    (POSTGRES, "replicas=3", "replicas"),
+    (POSTGRES, "gateway.replica=3", "replica"),
+    (POSTGRES, "worker.replicas=-1", "replicas"),
+    (POSTGRES, "gateway.maxUnavailable=half", "maxUnavailable"),
+    (POSTGRES, "worker.autoscaling.enabled=true,worker.autoscaling.minReplicas=11", "minReplicas"),
+    (POSTGRES, "service.type=ExternalName", "type"),
+    (POSTGRES, "pluginVolume.hostPath.path=/plugins", "hostPath"),
+    (POSTGRES, "config.admin.token=null", "token"),
+    (POSTGRES, "config.admin.token=an-inline-token", "token"),
+    (POSTGRES, "config.databases.main.url=postgres://hookgate:inline@db/hookgate", "url"),
+    (POSTGRES, "config.tenants.acme.sources.github.secrets.secret={inline}", "secret"),
+    (POSTGRES, "config.tenants.acme.destinations.orders.secrets={inline}", "secrets"),
+    (POSTGRES, "config.server.listen=127.0.0.1:80", "listen"),
+    (POSTGRES, "config.store.kind=embedded", "kind"),
+    (POSTGRES, "config.history.retention=7days", "database"),
+    (POSTGRES, "config.payloads.directory=payloads", "url"),
+    (AWS, "config.queue.sqs.url=https://sqs.example/standard", "url"),
+    (AWS, "config.store.kind=memory", "kind"),
+    (AWS, "config.parking.table=null", "parking"),
+]
+
+# Text that would break out of a TOML string, a YAML scalar or a template if the chart did not escape it.
+TEXT = (
+    '"\'\'\'"""\\ \\u0041\n[admin]\nlisten = 1\n---\n# {{ .Release.Name }} <no value> $(HOME) %s & é😀\t\r\x01\x7f\x85\u2028'
+)
+OPTIONS = {TEXT: TEXT, "a.b": [{TEXT: [TEXT]}, {}], "numbers": [5, 20_000_000, -1, 0.5], "off": False, "empty": {}, "": ""}
+
+
+def values_file(fleet: Fleet, name: str, values: Json) -> Path:
+    path = fleet.directory / f"{name}.json"
+    # YAML has no surrogate pairs, and cannot have DEL or NEL unescaped.
+    text = json.dumps(values, ensure_ascii=False).translate({code: f"\\u{code:04x}" for code in (0x7F, 0x85, 0x2028)})
+    path.write_text(text, encoding="utf-8")
+    return path
+
+
+class Release(Namespace):
+    """The release `hookgate`, in a namespace of its own that has the examples' Secrets."""
+
+    def __init__(self, fleet: Fleet, cluster: Cluster, name: str, **shared_secrets: str) -> None:
+        super().__init__(cluster, name)
+        self.fleet = fleet
+        self.create("secrets", "hookgate", stringData={"ADMIN_TOKEN": ADMIN_TOKEN, **shared_secrets})
+        self.create("secrets", "hookgate-sources", stringData={"GITHUB_WEBHOOK_SECRET": WEBHOOK_SECRET})
+
+    def helm(self, *arguments: str | Path) -> str:
+        return run(["helm", "--namespace", self.name, *arguments], env=self.cluster.environment)
+
+    def pod(self, workload: Json) -> Pod:
+        return self.prepare(workload, self.fleet.directory, {DESTINATION: self.fleet.application.url("worker")})
+
+    def deploy(self, command: str, files: list[Path], run_job: Callable[[Pod], object] | None) -> None:
+        """Installs or upgrades. The job runs while Helm waits for it, so it sees only the objects that exist by then."""
+        options = [f"--values={file}" for file in files]
+        with ThreadPoolExecutor() as background:
+            helm = background.submit(self.helm, command, "hookgate", CHART, "--timeout=60s", *options)
+            self.fleet.wait_until("Helm created the job", lambda: helm.done() or self.objects("jobs"))
+            if helm.done():
+                helm.result()
+            jobs = self.objects("jobs")
+            require(len(jobs) == bool(run_job), f"Helm created the jobs {list(jobs)}")
+            if run_job:
+                try:
+                    run_job(self.pod(jobs["hookgate-migrate"]))
+                finally:
+                    # Also after a failure, so that Helm does not wait for its timeout.
+                    self.complete(jobs["hookgate-migrate"])
+            helm.result()
+        for resource in "jobs", "configmaps", "serviceaccounts":
+            require("hookgate-migrate" not in self.objects(resource), f"a hook was left in {resource}")
+        manifests = self.helm("get", "manifest", "hookgate") + self.helm("get", "hooks", "hookgate")
+        require(not any(secret in manifests for secret in SECRETS), "the release contains a secret")
+
+    def configuration(self) -> Json:
+        return tomllib.loads(self.get("configmaps", "hookgate")["data"]["hookgate.toml"])
+
+    def selected(self, selector: dict[str, str]) -> list[str]:
+        """Returns the Deployments whose pods match."""
+        templates = {name: found["spec"]["template"] for name, found in self.objects("deployments").items()}
+        return [name for name, template in templates.items() if selector.items() <= template["metadata"]["labels"].items()]
+
+    def service_port(self, name: str) -> str:
+        """Returns the name of the only port to which a Service forwards, which must be a gateway's."""
+        service = self.get("services", name)["spec"]
+        require(self.selected(service["selector"]) == ["hookgate-gateway"], f"{name} does not select only the gateways")
+        require(len(service["ports"]) == 1, f"{name} has the ports {service['ports']}")
+        return str(service["ports"][0]["targetPort"])
+
+    def start(self, name: str, deployment: str) -> Pod:
+        pod = self.pod(self.get("deployments", deployment))
+        self.fleet.start(name, pod.command, env=pod.environment, cwd=pod.root)
+        for kind in "startupProbe", "readinessProbe", "livenessProbe":
+            probe = pod.container[kind]["httpGet"]
+            self.fleet.wait_for_status_200(name, pod.ports[probe["port"]], probe["path"])
+        return pod
+
+
+def migrate(pod: Pod) -> None:
+    run(pod.command, env=pod.environment, cwd=pod.root)
+
+
+def check_offline(pod: Pod, role: str) -> None:
+    command = [str(HOOKGATE), "check", "--offline", "--role", role, "--config", f"{pod.root}/config/hookgate.toml"]
+    run(command, env=pod.environment | {"AWS_EC2_METADATA_DISABLED": "true"}, cwd=pod.root)
+
+
+def send_through(fleet: Fleet, ports: list[int], secret: str, key: int) -> None:
+    """Sends one event to each gateway, and expects the others to recognize it and the application to receive it."""
+    events = [Event(key, number) for number in range(len(ports))]
+    for event, port in zip(events, ports, strict=True):
+        status, body = event.send(port, "another secret")
+        require(status == 401, f"a wrong signature got {status}: {body.decode()}")
+        status, body = event.send(port, secret)
+        require(status == 202, f"a signed webhook got {status}: {body.decode()}")
+        for other in set(ports) - {port}:
+            status, body = event.send(other, secret)
+            require(status == 200, f"a duplicate got {status}: {body.decode()}")
+    fleet.wait_until("the application received the events", lambda: events[-1] in fleet.application.events())
+    received = [event for event in fleet.application.events() if event.repository == key]
+    require(received == events, f"the application received {received}")
+
+
+def check_values(cluster: Cluster) -> None:
+    for example in POSTGRES, AWS:
+        run(["helm", "lint", "--strict", CHART, "--values", example], env=cluster.environment)
+    report("`helm lint` passes with both examples")
+    for example, setting, word in BAD_VALUES:
+        command = ["helm", "template", str(CHART), f"--values={example}", f"--set={setting}"]
+        done = subprocess.run(command, capture_output=True, text=True, env=cluster.environment)
+        require(done.returncode != 0 and word in done.stderr, f"{setting} was not rejected for `{word}`: {done.stderr}")
+    report(f"{len(BAD_VALUES)} bad values are rejected")
+
+
+def check_text(fleet: Fleet, cluster: Cluster) -> None:
+    release = Release(fleet, cluster, "text")
+    values = {
+        "config": {"tenants": {"acme": {"sources": {"github": {"options": OPTIONS | {"omitted": None}}}}}},
+        "migration": {"enabled": False},
+    }
+    release.deploy("install", [POSTGRES, values_file(fleet, "text", values)], run_job=None)
+    options = release.configuration()["tenants"]["acme"]["sources"]["github"]["options"]
+    # Compared as JSON, in which 5 differs from 5.0.
+    require(json.dumps(options, sort_keys=True) == json.dumps(OPTIONS, sort_keys=True), f"the values became {options}")
+    report("text, keys and numbers of the values are unchanged in hookgate.toml")
+
+
+def check_aws(fleet: Fleet, cluster: Cluster) -> None:
+    release = Release(fleet, cluster, "aws", REDIS_PASSWORD=PASSWORD)
+    redis = {"nodes": ["rediss://cache.internal:6379"], "password": "file:/secrets/REDIS_PASSWORD"}
+    values = {"config": {"store": {"kind": "redis", "dynamodb": None, "redis": redis}}}
+    for command, files, store in (
+        ("install", [AWS], "dynamodb"),
+        ("upgrade", [AWS, values_file(fleet, "redis", values)], "redis"),
+    ):
+        release.deploy(command, files, lambda pod: check_offline(pod, "worker"))
+        require(release.configuration()["store"]["kind"] == store, f"the claim store is not {store}")
+        for role in "gateway", "worker":
+            check_offline(release.pod(release.get("deployments", f"hookgate-{role}")), role)
+            annotations = release.get("serviceaccounts", f"hookgate-{role}")["metadata"]["annotations"]
+            require(annotations["eks.amazonaws.com/role-arn"].endswith(role), f"the {role} has another IAM role")
+        report(f"AWS with {store}: `helm {command}` succeeds, and both roles pass `hookgate check --offline`")
+
+
+def check_postgres(fleet: Fleet, cluster: Cluster) -> None:
+    url = f"postgres://hookgate:{PASSWORD}@127.0.0.1:{fleet.start_postgres(PASSWORD)}/hookgate"
+    release = Release(fleet, cluster, "postgres", DATABASE_URL=url)
+    release.deploy("install", [POSTGRES], migrate)
+    require(list(release.objects("services")) == ["hookgate"], "there is a further Service")
+    require(not release.objects("horizontalpodautoscalers"), "autoscaling is on by default")
+    for name in "hookgate-gateway", "hookgate-worker":
+        require(release.get("deployments", name)["spec"]["replicas"] == 2, f"{name} does not have two replicas")
+        budget = release.get("poddisruptionbudgets", name)["spec"]
+        require(release.selected(budget["selector"]["matchLabels"]) == [name], f"the budget {name} selects other pods")
+    report("PostgreSQL: `helm install` runs the migration job")
+
+    gateways = [release.start(name, "hookgate-gateway") for name in ("gateway-1", "gateway-2")]
+    worker = release.start("worker", "hookgate-worker")
+    public = release.service_port("hookgate")
+    send_through(fleet, [gateway.ports[public] for gateway in gateways], WEBHOOK_SECRET, key=1)
+    report("two gateways and a worker pass their probes, and deliver signed webhooks without duplicates")
+
+    authorization = {"Authorization": f"Bearer {ADMIN_TOKEN}"}
+    for pod in gateways[0], worker:
+        require(request(pod.ports["admin"], "/metrics")[0] == 401, "the admin listener needs no token")
+        require(request(pod.ports["admin"], "/metrics", headers=authorization)[0] == 200, "the admin token is rejected")
+    run([HOOKGATE, "parked", "list", "--config", worker.root / "config/hookgate.toml"], env=worker.environment)
+    require(request(gateways[0].ports[public], "/metrics", headers=authorization)[0] == 404, "the Service has metrics")
+    require(not (worker.root / "secrets/GITHUB_WEBHOOK_SECRET").exists(), "the worker has the gateways' Secret")
+    report("the admin listeners need the token, and are not behind the Service")
+
+    check_upgrade(fleet, release, gateways[0].ports[public])
+
+
+def check_upgrade(fleet: Fleet, release: Release, old_gateway: int) -> None:
+    """Turns on the optional features while the old processes run."""
+    exported = fleet.directory / "exported"
+    run([HOOKGATE, "plugin", "export", "github", "--out", exported])
+    plugin = (exported / "github.wasm").read_bytes()
+    # A custom section gives the file a digest that the built-in plugin lacks, so the pin proves which one is loaded.
+    plugin += b"\x00\x04\x03own"
+    release.create("configmaps", "plugins", binaryData={"github.wasm": b64encode(plugin).decode()})
+    release.create("secrets", "api", stringData={"key": ENCRYPTION_KEY, "token": API_TOKEN})
+    api = {"database": "main", "encryption_keys": ["file:/secrets/ENCRYPTION_KEY"], "admin_token": "env:API_TOKEN"}
+    role = {
+        "autoscaling": {"enabled": True},
+        "maxUnavailable": "25%",
+        "drainSeconds": 1,
+        "podLabels": {"team": "shop", "app.kubernetes.io/component": "ignored"},
+        "podAnnotations": {"example.com/note": "5"},
+        "nodeSelector": {"kubernetes.io/os": "linux"},
+        "tolerations": [{"key": "webhooks", "operator": "Exists"}],
+    }
+    values = {
+        "image": {"tag": "next@sha256:" + "0" * 64, "pullSecrets": ["registry"]},
+        "config": {
+            "api": api,
+            "history": {"database": "main"},
+            "databases": {"main": {"max_connections": 5}},
+            "plugins": {"pinned": {"github": sha256(plugin).hexdigest()}},
+        },
+        "secrets": [{"name": "hookgate"}, {"name": "api", "items": [{"key": "key", "path": "ENCRYPTION_KEY"}]}],
+        "env": [{"name": "API_TOKEN", "valueFrom": {"secretKeyRef": {"name": "api", "key": "token"}}}],
+        "pluginVolume": {"configMap": {"name": "plugins"}},
+        "service": {"type": "LoadBalancer", "annotations": {"example.com/internal": "true"}},
+        "gateway": role,
+        "worker": role,
+    }
+    before = release.objects("deployments")
+    release.deploy("upgrade", [POSTGRES, values_file(fleet, "upgrade", values)], migrate)
+    for name, after in release.objects("deployments").items():
+        old, new = (found["spec"]["template"]["metadata"]["annotations"] for found in (before[name], after))
+        require(old["checksum/config"] != new["checksum/config"], f"a new configuration does not restart {name}")
+        target = release.get("horizontalpodautoscalers", name)["spec"]["scaleTargetRef"]
+        require(target["name"] == name, f"the autoscaler {name} scales {target}")
+    require(release.get("services", "hookgate-api")["spec"]["type"] == "ClusterIP", "the API is public")
+
+    fleet.stop("gateway-2", signal.SIGKILL)
+    require(fleet.stop("worker", signal.SIGTERM) == 0, "the worker did not shut down gracefully")
+    gateway = release.start("new-gateway", "hookgate-gateway")
+    release.start("new-worker", "hookgate-worker")
+    public, private = (gateway.ports[release.service_port(name)] for name in ("hookgate", "hookgate-api"))
+    send_through(fleet, [old_gateway, public], WEBHOOK_SECRET, key=2)
+    authorization = {"Authorization": f"Bearer {API_TOKEN}"}
+    statuses = [request(port, "/api/v1/tenants", headers=authorization)[0] for port in (private, public)]
+    require(statuses == [200, 404], f"the API's Service and the public one respond with {statuses}")
+    report("`helm upgrade` adds autoscaling, a plugin, the history and the API; an old and a new gateway work together")
+
+    release.helm("uninstall", "hookgate")
+    for resource in "deployments", "services", "serviceaccounts", "poddisruptionbudgets", "horizontalpodautoscalers":
+        require(not release.objects(resource), f"`helm uninstall` left {resource}")
+    report("`helm uninstall` removes the release")
+
+
+def check_compose(fleet: Fleet) -> None:
+    command = ["docker-compose", "--file", str(ComposeServices.FILE), "config", "--format", "json"]
+    defined = json.loads(run(command, env={"PATH": os.environ["PATH"], "HOME": str(fleet.directory)}))["services"]
+    services = ComposeServices(fleet, defined["postgres"]["environment"]["POSTGRES_PASSWORD"])
+    services.run(defined["migrate"]["command"], defined["migrate"]["environment"])
+    services.start("worker", defined["worker"]["command"], defined["worker"]["environment"])
+    ports = []
+    for name in "gateway-1", "gateway-2":
+        listeners = services.start(name, defined[name]["command"], defined[name]["environment"])
+        (published,) = defined[name]["ports"]
+        require(published["host_ip"] == "127.0.0.1", f"{name} is published beyond this machine")
+        ports.append(listeners[published["target"]])
+    send_through(fleet, ports, defined["gateway-1"]["environment"]["GITHUB_WEBHOOK_SECRET"], key=1)
+    report("the Compose file is valid, and its commands and configuration deliver signed webhooks")
+
+
+def main() -> None:
+    with running_fleet() as fleet:
+        cluster = Cluster(fleet)
+        check_values(cluster)
+        check_text(fleet, cluster)
+        check_aws(fleet, cluster)
+        check_postgres(fleet, cluster)
+    with running_fleet() as fleet:
+        check_compose(fleet)
+    print("all checks passed; no pod and no container was run")
+
+
+if __name__ == "__main__":
+    main()
