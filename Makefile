@@ -121,6 +121,9 @@ endif
 bench: backends plugins ## Measure throughput, latency and tenant isolation (prints Markdown, writes JSON to target/bench): BENCH_PROFILE=dist
 	cargo build $(CARGO_FLAGS) --profile $(BENCH_PROFILE) -p hookgate -p hookgate-consumer -p hookgate-bench --bins
 	@tests/bench/end-to-end.sh
+	@tests/bench/end-to-end.sh postgres
+	@$(OPTIMIZED)/ladder postgres-depth 1000000
+	@$(OPTIMIZED)/ladder sustained $(OPTIMIZED)/hookgate 600 postgres
 	@$(OPTIMIZED)/ladder sandbox
 	@tests/bench/ladder.sh
 	@tests/bench/plugins.sh

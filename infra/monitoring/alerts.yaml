@@ -179,7 +179,7 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: A message has been in the embedded queue for more than 15 minutes.
+          summary: A message has been in the queue for more than 15 minutes.
           description: Check the workers or consumers.
 
       - alert: HookgateDeadLetters
@@ -187,8 +187,8 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: The embedded dead-letter queue has messages.
-          description: See docs/guides/consuming.md#the-embedded-queue.
+          summary: The dead-letter queue has messages.
+          description: Check the workers, which park dead letters. For other consumers, see docs/guides/consuming.md#the-embedded-queue.
 
       - alert: HookgateDiskFull
         expr: max by (job, instance) (hookgate_disk_full) > 0
