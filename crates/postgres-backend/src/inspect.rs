@@ -13,6 +13,11 @@ const SERVER_SETTINGS: &str = "
         current_setting('fsync')::boolean AS fsync,
         current_setting('full_page_writes')::boolean AS full_page_writes,
         current_setting('autovacuum')::boolean AS autovacuum,
+        EXISTS (
+            SELECT FROM pg_stat_activity WHERE (datname = current_database() OR datname IS NULL)
+                AND greatest(age(backend_xmin), age(backend_xid)) > 100000
+            UNION ALL SELECT FROM pg_replication_slots WHERE age(xmin) > 100000
+        ) AS is_vacuum_blocked,
         current_setting('transaction_isolation') IN ('repeatable read', 'serializable') AS is_isolation_strict,
         (current_setting('synchronous_standby_names') = '' OR current_setting('synchronous_commit') = 'local')
             AND EXISTS (
@@ -61,6 +66,13 @@ pub(crate) async fn queue_findings(client: &Arc<Client>) -> Vec<Finding> {
     if !settings.get::<_, bool>("autovacuum") {
         let message = "PostgreSQL has `autovacuum = off`, so the queue's tables keep growing, and become slower";
         findings.push(Finding::warning(message).hint("set `autovacuum = on`"));
+    }
+    if settings.get("is_vacuum_blocked") {
+        let message = "a transaction or replication slot is over 100,000 transactions old, so deleted messages cannot \
+            be vacuumed, and receiving becomes slower";
+        let hint =
+            "find it by `backend_xmin` in pg_stat_activity, or by `xmin` in pg_replication_slots";
+        findings.push(Finding::warning(message).hint(hint));
     }
     findings
 }

@@ -13,5 +13,6 @@ mod store;
 
 pub use pair::PostgresPair;
 pub use queue::broker::PostgresBroker;
+pub use queue::position::StoredPositions;
 pub use queue::{PostgresQueue, PostgresQueueState};
 pub use store::PostgresStore;

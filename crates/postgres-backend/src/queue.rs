@@ -3,6 +3,7 @@
 pub(crate) mod broker;
 pub(crate) mod content;
 mod maintenance;
+pub(crate) mod position;
 
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -22,6 +23,7 @@ use crate::client::{Client, Parameter, milliseconds};
 use crate::inspect;
 use content::{EncodedMessage, MAX_MESSAGES};
 use maintenance::Maintenance;
+use position::{Positions, StoredPositions};
 
 const LOG_TARGET: &str = "hookgate::queue::postgres";
 
@@ -67,6 +69,7 @@ pub struct PostgresQueue {
     pub(crate) client: Arc<Client>,
     policy: QueuePolicy,
     sends: Batcher<SendCall>,
+    positions: Positions,
     /// Started by the first use, so that commands that only inspect the queue delete nothing.
     maintenance: OnceLock<Maintenance>,
 }
@@ -88,8 +91,16 @@ impl PostgresQueue {
             sends: Batcher::start(&client, &send, MAX_WRITERS),
             client,
             policy,
+            positions: Positions::default(),
             maintenance: OnceLock::new(),
         }
+    }
+
+    /// Makes the positions of received events sort after those that are in the worker's parking store.
+    #[must_use]
+    pub fn following(mut self, parking: impl StoredPositions) -> Self {
+        self.positions = Positions::following(parking);
+        self
     }
 
     /// Creates or upgrades the schema, as `hookgate migrate` does.

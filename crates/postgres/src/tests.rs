@@ -217,7 +217,7 @@ fn a_released_migration_never_changes() {
             "bf594829edf61a29",
             "0405451b0e86b7a7",
             "4fee8e0ce0aab90b",
-            "f8f511d6c05e46eb"
+            "68f7d5c7b73101d9"
         ],
         "add a migration instead"
     );

@@ -115,7 +115,16 @@ impl Telemetry {
             .fetch_max(failures, Relaxed);
     }
 
-    /// Records the age of the oldest message in an embedded queue and, if given, the number of dead letters.
+    /// Returns the age in seconds and the number of dead letters that [`Self::queue_state`] last recorded, if it has.
+    pub fn last_queue_state(&self, queue: &'static str) -> Option<(u64, u64)> {
+        let oldest = self.consumers.oldest.get(&QueueLabels { queue })?.get();
+        Some((
+            oldest.unsigned_abs(),
+            self.consumers.dead.get().unsigned_abs(),
+        ))
+    }
+
+    /// Records the age of the oldest message in a queue and, if given, the number of dead letters.
     pub fn queue_state(&self, queue: &'static str, oldest: Duration, dead_letters: Option<u64>) {
         let oldest = i64::try_from(oldest.as_secs()).unwrap_or(i64::MAX);
         let labels = QueueLabels { queue };

@@ -172,6 +172,14 @@ fn write(template: &Template<'_>) -> Result<Vec<FileOutcome>, String> {
         secrets.push((file, Zeroizing::new([prefix, &random].concat())));
     }
     if let Some(url) = template.secret_database_url() {
+        let file = template.init.config.with_file_name(DATABASE_FILE);
+        let existing = std::fs::read_to_string(&file).map(Zeroizing::new);
+        if existing.is_ok_and(|existing| existing.trim() != url) {
+            let file = file.display();
+            return Err(format!(
+                "{file} already has another URL\nhint: remove that file, or use another directory"
+            ));
+        }
         secrets.push((DATABASE_FILE.to_owned(), Zeroizing::new(url.to_owned())));
     }
     let secrets: Vec<_> = secrets

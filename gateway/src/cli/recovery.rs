@@ -87,6 +87,9 @@ pub(super) fn repair(
         let is_damaged = hookgate_recovery::repair::repair(settings, command.dry_run, output)?;
         report["damaged"] = is_damaged.into();
         Ok(match (is_damaged, command.dry_run) {
+            (false, _) if settings.backend.is_remote() => {
+                "No damage was found in the stores on this machine. Remote stores were not examined."
+            }
             (false, _) => "No damage was found.",
             (true, true) => "This was a dry run, and nothing was changed.",
             (true, false) => {

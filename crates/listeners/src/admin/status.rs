@@ -2,6 +2,7 @@
 
 use hookgate_backend::Backend;
 use hookgate_backend::queue::Browse;
+use hookgate_backend::queue::consume::QueueId;
 use hookgate_ingest::spill::SpillStatus;
 use hookgate_ingest::tenants::Source;
 use hookgate_telemetry::OutcomeLabel;
@@ -53,9 +54,9 @@ pub struct QueueStatus {
     pub visible: u64,
     /// Messages that were received and not deleted yet.
     pub in_flight: u64,
-    /// The age of the oldest message. Known only for the embedded queue.
+    /// The age of the oldest message. Not known for SQS.
     pub oldest_seconds: Option<u64>,
-    /// Messages in the dead-letter queue. Known only for the embedded queue.
+    /// Messages in the dead-letter queue. Not known for SQS.
     pub dead_letters: Option<u64>,
     /// The backpressure level, as at `/readyz`.
     pub pressure: String,
@@ -114,11 +115,19 @@ impl<B: Backend> AdminHandler<B> {
         let local = self.gateway.backend.browse().and_then(Browse::summary);
         let depth = local.as_ref().map(|queue| [queue.visible, queue.in_flight]);
         let [visible, in_flight] = depth.or_else(|| self.gateway.telemetry.last_queue_depth())?;
+        let state = local.map(|queue| (queue.oldest_seconds, queue.dead_letters));
+        let (oldest_seconds, dead_letters) = state
+            .or_else(|| {
+                self.gateway
+                    .telemetry
+                    .last_queue_state(QueueId::Events.name())
+            })
+            .unzip();
         Some(QueueStatus {
             visible,
             in_flight,
-            oldest_seconds: local.as_ref().map(|queue| queue.oldest_seconds),
-            dead_letters: local.as_ref().map(|queue| queue.dead_letters),
+            oldest_seconds,
+            dead_letters,
             pressure: self.gateway.pressure.level().name().into(),
         })
     }

@@ -129,6 +129,7 @@ impl PostgresBroker {
     }
 
     async fn receive(&self, max: usize, skipped: &[String]) -> Result<Vec<Pulled>, StoreError> {
+        let offset = self.queue.positions.offset(&self.queue.client).await?;
         let token = fastrand::i64(..);
         let parameters = vec![
             parameter(self.id == QueueId::Dead, Type::BOOL),
@@ -163,19 +164,24 @@ impl PostgresBroker {
                 token,
                 is_last: next_group != Some(group),
             };
-            pulled.extend(self.read(row, &receipt).await?);
+            pulled.extend(self.read(row, &receipt, offset).await?);
         }
         Ok(pulled)
     }
 
     /// Returns the message in a row of `queue_receive`, or `None` if it is large and has expired in the meantime.
-    async fn read(&self, row: &Row, receipt: &Receipt) -> Result<Option<Pulled>, StoreError> {
+    async fn read(
+        &self,
+        row: &Row,
+        receipt: &Receipt,
+        offset: u128,
+    ) -> Result<Option<Pulled>, StoreError> {
         let pulled = |stored: &[u8]| Pulled {
             event: content::decode(
                 stored,
                 row.get("crc"),
                 &receipt.group,
-                receipt.sequence,
+                offset + u128::from(receipt.sequence.unsigned_abs()),
                 row.get::<_, i32>("received").unsigned_abs(),
             ),
             receipt: receipt.text(),

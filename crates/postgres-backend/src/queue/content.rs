@@ -69,21 +69,21 @@ pub(super) fn decode(
     content: &[u8],
     checksum: i64,
     group: &str,
-    sequence: i64,
+    position: u128,
     receives: u32,
 ) -> Event {
     let event =
-        |message, body: &str| Event::new(message, body.into(), &sequence.to_string(), receives);
+        |message, body: &str| Event::new(message, body.into(), &position.to_string(), receives);
     if i64::from(crc32fast::hash(content)) == checksum
         && let Ok((head, body)) = split_body(content)
         && let Ok(message) = serde_json::from_slice(head)
     {
         return event(message, body);
     }
-    tracing::error!(target: LOG_TARGET, key = group, sequence, "a message is damaged, and cannot be delivered");
+    tracing::error!(target: LOG_TARGET, key = group, position, "a message is damaged, and cannot be delivered");
     let salvaged = salvage(content).map(|message| event(message, ""));
     Event {
         receives,
-        ..placeholder(salvaged, group, &format!("{sequence:0>40}"))
+        ..placeholder(salvaged, group, &format!("{position:0>40}"))
     }
 }

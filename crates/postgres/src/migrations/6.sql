@@ -2,7 +2,11 @@
 -- docs/design/postgres-queue.md explains the locks, which are always taken in this order: claims, the advisory locks of
 -- keys, and the sequence's advisory lock. Workers only try the advisory locks, so they never wait for a gateway.
 
-CREATE TABLE {schema}.queue_identity (id uuid PRIMARY KEY);
+CREATE TABLE {schema}.queue_identity (
+    id uuid PRIMARY KEY,
+    -- Whether the positions of events must sort after those of SQS. The first worker decides this.
+    follows_sqs boolean
+);
 INSERT INTO {schema}.queue_identity VALUES (gen_random_uuid());
 
 CREATE TABLE {schema}.queue_messages (
@@ -18,8 +22,9 @@ CREATE TABLE {schema}.queue_messages (
     content bytea NOT NULL,
     PRIMARY KEY (group_id, is_dead, sequence)
 ) WITH (toast_tuple_target = 8160, toast.autovacuum_vacuum_scale_factor = 0, toast.autovacuum_vacuum_threshold = 1000);
-CREATE INDEX ON {schema}.queue_messages (queued_at) WHERE NOT is_dead;
-CREATE INDEX ON {schema}.queue_messages (queued_at) WHERE is_dead;
+-- The condition on `queued_at` is always true. It keeps the planner from using these indexes to find one message.
+CREATE INDEX ON {schema}.queue_messages (queued_at) WHERE NOT is_dead AND queued_at > 0;
+CREATE INDEX ON {schema}.queue_messages (queued_at) WHERE is_dead AND queued_at > 0;
 
 -- One row for each ordering key that has messages. A receive updates this row, and never a message.
 CREATE TABLE {schema}.queue_keys (
@@ -145,9 +150,11 @@ BEGIN
     FROM unnest(stored, groups, tenants, checksums, contents) WITH ORDINALITY
         input (is_stored, group_id, tenant, checksum, content, n)
     WHERE is_stored;
+    -- Without OFFSET, the subquery could become a join that reads all keys.
     INSERT INTO {schema}.queue_keys (group_id, tenant, waiting_since)
     SELECT group_id, min(tenant), now FROM unnest(stored, groups, tenants) input (is_stored, group_id, tenant)
-    WHERE is_stored AND NOT EXISTS (SELECT FROM {schema}.queue_keys WHERE group_id = input.group_id AND NOT is_dead)
+    WHERE is_stored
+        AND NOT EXISTS (SELECT FROM {schema}.queue_keys WHERE group_id = input.group_id AND NOT is_dead OFFSET 0)
     GROUP BY group_id;
     PERFORM {schema}.queue_count(
         false, ARRAY(SELECT tenant FROM unnest(stored, tenants) input (is_stored, tenant) WHERE is_stored), 1
@@ -392,8 +399,36 @@ BEGIN
         WHERE group_id = leased.group_id AND is_dead = leased.is_dead AND sequence <= leased.received_through
     )) FILTER (WHERE NOT is_dead), 0)
     INTO in_flight FROM {schema}.queue_keys leased WHERE leased_until > now;
-    oldest_ms := greatest(0, now - (SELECT queued_at FROM {schema}.queue_messages WHERE NOT is_dead ORDER BY 1 LIMIT 1));
-    oldest_dead_ms := greatest(0, now - (SELECT queued_at FROM {schema}.queue_messages WHERE is_dead ORDER BY 1 LIMIT 1));
+    oldest_ms := greatest(0, now - (
+        SELECT queued_at FROM {schema}.queue_messages WHERE NOT is_dead AND queued_at > 0 ORDER BY 1 LIMIT 1
+    ));
+    oldest_dead_ms := greatest(0, now - (
+        SELECT queued_at FROM {schema}.queue_messages WHERE is_dead AND queued_at > 0 ORDER BY 1 LIMIT 1
+    ));
+END $$;
+
+-- Adds the missing keys of the oldest messages. A worker removes a key as empty if a restore loads it before its messages.
+CREATE FUNCTION {schema}.queue_restore_keys(now bigint) RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+    orphan record;
+BEGIN
+    FOR orphan IN
+        SELECT * FROM ((
+            SELECT group_id, is_dead, tenant FROM {schema}.queue_messages
+            WHERE NOT is_dead AND queued_at > 0 ORDER BY queued_at LIMIT 250
+        ) UNION ALL (
+            SELECT group_id, is_dead, tenant FROM {schema}.queue_messages
+            WHERE is_dead AND queued_at > 0 ORDER BY queued_at LIMIT 250
+        )) oldest
+        WHERE NOT EXISTS (
+            SELECT FROM {schema}.queue_keys WHERE group_id = oldest.group_id AND is_dead = oldest.is_dead OFFSET 0
+        )
+    LOOP
+        CONTINUE WHEN NOT pg_try_advisory_xact_lock(1752133489, hashtext(orphan.group_id));
+        INSERT INTO {schema}.queue_keys (group_id, is_dead, tenant, waiting_since)
+        SELECT orphan.group_id, orphan.is_dead, orphan.tenant, now
+        WHERE NOT EXISTS (SELECT FROM {schema}.queue_keys WHERE group_id = orphan.group_id AND is_dead = orphan.is_dead);
+    END LOOP;
 END $$;
 
 -- Deletes up to 250 expired messages of each queue, and returns their numbers by tenant. Also deletes expired
@@ -415,10 +450,10 @@ BEGIN
     END IF;
     FOREACH dead IN ARRAY ARRAY[false, true] LOOP
         rows := CASE WHEN dead THEN ARRAY(
-            SELECT ctid FROM {schema}.queue_messages WHERE is_dead AND queued_at <= now - dead_retention_ms
+            SELECT ctid FROM {schema}.queue_messages WHERE is_dead AND queued_at BETWEEN 1 AND now - dead_retention_ms
             ORDER BY queued_at LIMIT 250 FOR UPDATE SKIP LOCKED
         ) ELSE ARRAY(
-            SELECT ctid FROM {schema}.queue_messages WHERE NOT is_dead AND queued_at <= now - retention_ms
+            SELECT ctid FROM {schema}.queue_messages WHERE NOT is_dead AND queued_at BETWEEN 1 AND now - retention_ms
             ORDER BY queued_at LIMIT 250 FOR UPDATE SKIP LOCKED
         ) END;
         CONTINUE WHEN cardinality(rows) = 0;
@@ -435,6 +470,7 @@ BEGIN
         PERFORM {schema}.queue_count(dead, owners, -1);
         RETURN QUERY SELECT dead, name, count(*) FROM unnest(owners) name GROUP BY name;
     END LOOP;
+    PERFORM {schema}.queue_restore_keys(now);
 
     DELETE FROM {schema}.queue_sent WHERE ctid = ANY (ARRAY(
         SELECT ctid FROM {schema}.queue_sent WHERE expires_at <= now ORDER BY expires_at LIMIT 5000 FOR UPDATE SKIP LOCKED

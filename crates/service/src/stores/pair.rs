@@ -219,6 +219,14 @@ impl StorePair {
         let early_copy = self.control_record().map_or("", |_| {
             "\nhint: a backup made with release 0.3.0 has no id; that command accepts it, and keeps its events"
         });
+        let shared_schema = match (&self.remote, &self.parking) {
+            (Some((url, _)), ParkingSettings::Database(database))
+                if *url == database.location() =>
+            {
+                "\nhint: the queue is in the same schema, so its events are probably lost too"
+            }
+            _ => "",
+        };
         let message = match kind {
             StoreMismatch::QueueLost => format!(
                 "the embedded queue in {queue} is missing or empty, but the parking store in {parking} belongs to one\n\
@@ -228,7 +236,7 @@ impl StorePair {
             StoreMismatch::ParkingLost => format!(
                 "the parking store in {parking} is missing or empty, although it was used before\n\
                  hint: check [parking], {restore}, or give up its backlogs, parked events and pauses with \
-                 `hookgate stores accept-loss parking`{early_copy}"
+                 `hookgate stores accept-loss parking`{shared_schema}{early_copy}"
             ),
             StoreMismatch::OtherQueue => format!(
                 "the parking store in {parking} belongs to another queue than the embedded queue in {queue}\n\

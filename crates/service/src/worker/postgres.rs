@@ -3,40 +3,50 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use hookgate_backend::queue::consume::QueueId;
-use hookgate_postgres_backend::{PostgresBroker, PostgresQueue};
+use hookgate_delivery::parking::ParkingError;
+use hookgate_postgres_backend::{PostgresBroker, PostgresQueue, StoredPositions};
 use hookgate_settings::WorkerDatabaseQueue;
 use hookgate_telemetry::target;
 use hookgate_worker::hosted::{ParkingHandle, WorkerInstance};
 use tokio::time::sleep;
 
-/// The time between attempts to read the id of an unreachable queue.
-const RETRY: Duration = Duration::from_secs(10);
+/// The time between readings of the queue's id.
+const INTERVAL: Duration = Duration::from_secs(10);
 
 /// Processes events until the worker is stopped, then drains.
 pub(super) async fn run(worker: &WorkerInstance, settings: &WorkerDatabaseQueue) {
-    let queue = Arc::new(settings.open());
-    let broker = |id| PostgresBroker::new(Arc::clone(&queue), id, worker.limits().visibility);
     let parking = ParkingHandle::from_worker(worker);
-    let record = async {
-        record_queue(&queue, &parking).await;
-        std::future::pending::<()>().await;
-    };
+    let queue = Arc::new(settings.open().following(Parking(parking.clone())));
+    let broker = |id| PostgresBroker::new(Arc::clone(&queue), id, worker.limits().visibility);
     tokio::select! {
         () = worker.run(broker(QueueId::Events), Some(broker(QueueId::Dead))) => {}
-        () = record => {}
+        () = record_queue(&queue, &parking) => {}
     }
 }
 
+/// Records the queue's id, and again whenever its tables are replaced. Never returns.
 async fn record_queue(queue: &PostgresQueue, parking: &ParkingHandle) {
-    let name = loop {
-        match queue.identity().await {
-            Ok(name) => break name,
-            // The engine reports a failing queue.
-            Err(_) => sleep(RETRY).await,
+    let mut recorded = None;
+    loop {
+        // The engine reports a failing queue.
+        if let Ok(name) = queue.identity().await
+            && recorded.as_ref() != Some(&name)
+        {
+            recorded = Some(name);
+            if let Some(changed) = parking.record_urls(recorded.as_slice()).await {
+                tracing::warn!(target: target::SERVE, "{changed}");
+            }
         }
-    };
-    if let Some(changed) = parking.record_urls(&[name]).await {
-        tracing::warn!(target: target::SERVE, "{changed}");
+        sleep(INTERVAL).await;
+    }
+}
+
+struct Parking(ParkingHandle);
+
+impl StoredPositions for Parking {
+    fn highest(&self) -> BoxFuture<'_, Result<Option<u128>, ParkingError>> {
+        Box::pin(self.0.last_sequence())
     }
 }

@@ -2,6 +2,7 @@
 
 pub mod bench;
 mod faults;
+mod plans;
 
 use std::time::Duration;
 
@@ -219,56 +220,4 @@ async fn large_bodies_and_any_text_arrive_unchanged() {
         assert!(event.body == body && event.group() == key);
         broker.delete(receipt).await.unwrap();
     }
-}
-
-/// Returns the number of pages that a receive, its deletions and a reading of the depth touch.
-async fn pages_of_a_receive(fixture: &QueueFixture) -> u64 {
-    let work = "
-        SELECT (SELECT count(*) FROM hookgate.queue_update(false, keys, numbers, tokens, flags, hidden)),
-            hookgate.queue_state()
-        FROM (
-            SELECT array_agg(key) keys, array_agg(number) numbers, array_agg(1::bigint) tokens, array_agg(true) flags,
-                array_agg(NULL::bigint) hidden
-            FROM hookgate.queue_receive(false, 10, '', '{}', 30000, 5, 1)
-        ) received";
-    let explain = format!("EXPLAIN (ANALYZE, BUFFERS, FORMAT YAML) {work}");
-    let plan = fixture.sql.query(&explain).await;
-    let mut lines = plan.lines().map(str::trim);
-    let hits = lines.find_map(|line| line.strip_prefix("Shared Hit Blocks: "));
-    hits.unwrap().parse().unwrap()
-}
-
-#[tokio::test]
-async fn a_receive_reads_no_more_of_a_deep_queue_with_plans_made_for_an_empty_one() {
-    let fixture = direct().await;
-    let sql = &fixture.sql;
-    let fill = async |batches: &str, key: &str| {
-        sql.query(&format!(
-            "SELECT count(hookgate.queue_send(ids, groups, tenants, numbers, contents, 0, ids)) FROM (
-                 SELECT array_agg(batch || '.' || n) ids, array_agg({key}) groups, array_agg('t'::text) tenants,
-                     array_agg(0::bigint) numbers, array_agg(''::bytea) contents
-                 FROM generate_series({batches}) batch, generate_series(1, 64) n GROUP BY batch
-             ) batches"
-        ))
-        .await;
-    };
-    sql.query("VACUUM ANALYZE").await;
-    fill("1, 1", "'t.blocked'::text").await;
-    sql.query("SELECT hookgate.queue_receive(false, 1, '', '{}', 600000, 5, 2)")
-        .await;
-    fill("2, 2", "'t.' || n").await;
-    pages_of_a_receive(&fixture).await;
-    let shallow = pages_of_a_receive(&fixture).await;
-    assert!(shallow > 50, "{shallow}");
-
-    fill("100, 400", "'t.blocked'::text").await;
-    for first in [500, 550, 600] {
-        fill(
-            &format!("{first}, {first} + 49"),
-            "'t.' || batch || '.' || n",
-        )
-        .await;
-    }
-    let deep = pages_of_a_receive(&fixture).await;
-    assert!(deep < 3 * shallow, "{shallow} pages, then {deep}");
 }

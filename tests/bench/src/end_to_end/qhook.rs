@@ -46,6 +46,10 @@ pub async fn start(
         "worker": { "max_concurrency": 1000, "batch_size": 1000 },
         "sources": { "github": { "type": "webhook", "verify": "github", "secret": SECRET } },
     });
+    if database["driver"] == "postgres" {
+        // At its limit, the worker leases a job that it does not run, and that job then waits for minutes.
+        config["worker"]["max_concurrency"] = 100_000.into();
+    }
     config["database"] = database;
     let (section, key, value) = match application {
         Some(application) => ("handlers", "url", format!("http://{application}")),

@@ -165,6 +165,10 @@ async fn init_writes_a_fleet_that_works_after_migrate_and_keeps_the_password_out
         .await;
     let url = sql.url.replace("postgres@", "postgres:hunter2@");
     let init = format!("init --database {url} --to {}", application.url);
+    site.write("database.key", "postgres://elsewhere/hookgate");
+    site.expect(&init, 1, "database.key already has another URL")
+        .await;
+    std::fs::remove_file(site.path().join("database.key")).unwrap();
     site.expect(&init, 0, "hookgate migrate").await;
     let mut config = site.read("hookgate.toml");
     assert!(!config.contains("hunter2") && site.read("database.key").trim() == url);
@@ -212,6 +216,8 @@ async fn only_the_tenant_that_fills_the_queue_gets_429() {
     gateway
         .until_page("/metrics", "hookgate_dead_letters 0")
         .await;
+
+    assert_eq!(gateway.json("/status").await["queue"]["dead_letters"], 0);
 
     let _worker = start_worker(&site).await;
     application.mock.until_calls(accepted.get() + 1).await;
@@ -327,4 +333,32 @@ async fn a_queue_whose_tables_were_created_again_is_reported() {
     site.expect("check", 0, warning).await;
     let _gateway = site.serve().await;
     site.logs(warning).await;
+}
+
+#[tokio::test]
+async fn new_events_wait_behind_a_backlog_that_came_from_sqs() {
+    let sql = Postgres::shared().database().await.unwrap();
+    let application = Application::start().await;
+    let site = migrated_site(&sql.url, "", &application.tenant("acme", "")).await;
+    site.run("destinations pause acme/app", 0).await;
+    let backlog = "SELECT count(*) FROM hookgate.backlog_events";
+    // The first event gets a position that is far ahead of the clock, as those of SQS are. The queue is then replaced.
+    for (id, sequence, events) in [("a1", 9_000_000_000_000_000_000_i64, "1"), ("a2", 1, "2")] {
+        sql.query(&format!(
+            "SELECT setval('hookgate.queue_sequence', {sequence});
+             UPDATE hookgate.queue_identity SET id = gen_random_uuid(), follows_sqs = NULL"
+        ))
+        .await;
+        let gateway = site.serve().await;
+        send(&gateway, "acme", id).await;
+        testing::until(&sql, backlog, events).await;
+        gateway.stop().await;
+    }
+    let gateway = site.serve().await;
+    send(&gateway, "acme", "a3").await;
+    testing::until(&sql, backlog, "3").await;
+    site.run("destinations resume acme/app", 0).await;
+    application
+        .receives(&["acme a1", "acme a2", "acme a3"])
+        .await;
 }

@@ -226,3 +226,40 @@ async fn no_response_relies_on_a_commit_that_the_synchronous_standby_lacks() {
             .is_err()
     );
 }
+
+#[tokio::test]
+async fn a_message_whose_key_was_lost_in_a_restore_is_still_delivered() {
+    let fixture = direct().await;
+    send(&fixture.pair.queue, "t.a", &["1", "2"]).await;
+    fixture.sql.query("DELETE FROM hookgate.queue_keys").await;
+    let broker = fixture.broker(QueueId::Events);
+    until(
+        &fixture.sql,
+        "SELECT count(*) FROM hookgate.queue_keys",
+        "1",
+    )
+    .await;
+    assert_eq!(summary(&receive(&broker, 10).await), ["1:1", "2:1"]);
+}
+
+#[tokio::test]
+async fn an_inspection_names_a_transaction_that_prevents_vacuuming() {
+    let server = Postgres::start("fsync = off", &[]).unwrap();
+    let (sql, _) = migrated_at(&server).await;
+    let pair = open(&sql.url, QueuePolicy::default());
+    let is_reported = async || {
+        let findings = pair.queue.inspect().await.findings;
+        findings
+            .iter()
+            .any(|found| found.message.contains("cannot be vacuumed"))
+    };
+    let dump = server.connect(&sql.name).await.unwrap();
+    dump.query("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1")
+        .await;
+    assert!(!is_reported().await);
+    sql.query(
+        "DO $$ BEGIN FOR n IN 0 .. 100000 LOOP PERFORM txid_current(); COMMIT; END LOOP; END $$",
+    )
+    .await;
+    assert!(is_reported().await);
+}

@@ -49,14 +49,14 @@ async fn events_wait_while_the_schema_is_too_old_or_too_new() {
     shop.expect_to_wait(old).await.terminate().await.unwrap();
     shop.migrate().await;
     shop.sql
-        .query("INSERT INTO hookgate.schema_versions VALUES (6, 6)")
+        .query("INSERT INTO hookgate.schema_versions VALUES (99, 99)")
         .await;
     let _worker = shop.worker("").await;
-    shop.logs("is at version 6, which needs a worker that supports version 6")
+    shop.logs("is at version 99, which needs a worker that supports version 99")
         .await;
     assert_eq!(shop.sql.query(TOTALS).await, "0|0");
     shop.sql
-        .query("DELETE FROM hookgate.schema_versions WHERE version = 6")
+        .query("DELETE FROM hookgate.schema_versions WHERE version = 99")
         .await;
     shop.assert_recovers().await;
 }
