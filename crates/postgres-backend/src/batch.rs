@@ -1,12 +1,14 @@
 //! Runs one statement for all calls that are waiting, so that they share a round trip and a commit.
 //!
-//! A call waits only while the maximum number of statements is running. Each statement runs in a task of its own, so a
+//! A call waits only while other statements are running. Each statement runs in a task of its own, so a
 //! caller that gives up interrupts neither the other callers nor a slow search for the primary.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use hookgate_backend::store::StoreError;
 use tokio::sync::{Semaphore, mpsc, oneshot};
+use tokio::time::timeout;
 use tokio_postgres::Row;
 
 use crate::client::{Client, Parameter, interrupted};
@@ -18,6 +20,9 @@ const MAX_BYTES: usize = 4 << 20;
 pub(crate) trait Call: Sized + Send + Sync + 'static {
     /// The maximum number of calls in one statement, and of calls that are queued for the next one.
     const MAX_CALLS: usize;
+
+    /// How long a batch that is not full waits for the running statements, and meanwhile for more calls.
+    const LINGER: Duration = Duration::ZERO;
 
     /// Returns the statement's parameters.
     fn parameters(calls: &[Self]) -> Vec<Parameter<'_>>;
@@ -41,15 +46,19 @@ pub(crate) struct Batcher<C>(mpsc::Sender<Queued<C>>);
 
 impl<C: Call> Batcher<C> {
     /// Starts a task that runs up to `max_running` statements at a time, and ends when the batcher is dropped.
-    pub(crate) fn start(client: &Arc<Client>, statement: &str, max_running: usize) -> Self {
+    pub(crate) fn start(client: &Arc<Client>, statement: &str, max_running: u32) -> Self {
         let (sender, mut receiver) = mpsc::channel(C::MAX_CALLS);
         let client = Arc::clone(client);
         let sql: Arc<str> = client.database.sql(statement).into();
-        let permits = Arc::new(Semaphore::new(max_running));
+        let permits = Arc::new(Semaphore::new(max_running as usize));
         tokio::spawn(async move {
             while let Ok(permit) = Arc::clone(&permits).acquire_owned().await
-                && let Some(calls) = next_batch(&mut receiver).await
+                && let Some(first) = receiver.recv().await
             {
+                if !C::LINGER.is_zero() && receiver.len() + 1 < C::MAX_CALLS {
+                    drop(timeout(C::LINGER, permits.acquire_many(max_running - 1)).await);
+                }
+                let calls = fill_batch(first, &mut receiver);
                 let client = Arc::clone(&client);
                 let sql = Arc::clone(&sql);
                 tokio::spawn(async move {
@@ -69,8 +78,10 @@ impl<C: Call> Batcher<C> {
     }
 }
 
-async fn next_batch<C: Call>(receiver: &mut mpsc::Receiver<Queued<C>>) -> Option<Vec<Queued<C>>> {
-    let first = receiver.recv().await?;
+fn fill_batch<C: Call>(
+    first: Queued<C>,
+    receiver: &mut mpsc::Receiver<Queued<C>>,
+) -> Vec<Queued<C>> {
     let mut bytes = first.0.size();
     let mut calls = vec![first];
     while calls.len() < C::MAX_CALLS
@@ -80,7 +91,7 @@ async fn next_batch<C: Call>(receiver: &mut mpsc::Receiver<Queued<C>>) -> Option
         bytes += next.0.size();
         calls.push(next);
     }
-    Some(calls)
+    calls
 }
 
 async fn run<C: Call>(client: &Client, sql: &str, queued: Vec<Queued<C>>) {

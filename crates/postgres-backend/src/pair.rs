@@ -14,7 +14,7 @@ use tokio_postgres::types::Type;
 use crate::batch::{Batcher, Call};
 use crate::client::{Parameter, milliseconds, parameter};
 use crate::queue::content::{self, EncodedMessage, MAX_MESSAGES};
-use crate::queue::{MAX_WRITERS, PostgresQueue};
+use crate::queue::{LINGER, MAX_WRITERS, PostgresQueue};
 use crate::store::{PostgresStore, row};
 
 /// The time after which a delivery stops waiting for the database, so that it can still spill before its deadline.
@@ -28,6 +28,7 @@ struct AcceptCall {
 
 impl Call for AcceptCall {
     const MAX_CALLS: usize = MAX_MESSAGES;
+    const LINGER: Duration = LINGER;
 
     fn parameters(calls: &[Self]) -> Vec<Parameter<'_>> {
         let claims: Vec<_> = calls.iter().map(|call| &call.claim).collect();

@@ -28,7 +28,10 @@ use position::{Positions, StoredPositions};
 const LOG_TARGET: &str = "hookgate::queue::postgres";
 
 /// The number of statements that add messages at the same time. With more, batches are smaller and cost more per message.
-pub(crate) const MAX_WRITERS: usize = 2;
+pub(crate) const MAX_WRITERS: u32 = 2;
+
+/// See [`Call::LINGER`]. A statement costs the server about as much as five of its messages.
+pub(crate) const LINGER: Duration = Duration::from_millis(4);
 
 /// The state of a queue at one moment.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -50,6 +53,7 @@ struct SendCall(EncodedMessage, Deadline);
 
 impl Call for SendCall {
     const MAX_CALLS: usize = MAX_MESSAGES;
+    const LINGER: Duration = LINGER;
 
     fn parameters(calls: &[Self]) -> Vec<Parameter<'_>> {
         content::parameters(calls.iter().map(|call| &call.0))

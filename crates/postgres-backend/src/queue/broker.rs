@@ -15,7 +15,7 @@ use tokio_postgres::Row;
 use tokio_postgres::types::Type;
 use tokio_util::sync::CancellationToken;
 
-use super::{LOG_TARGET, PostgresQueue, content};
+use super::{LINGER, LOG_TARGET, PostgresQueue, content};
 use crate::batch::{Batcher, Call};
 use crate::client::{Parameter, milliseconds, parameter, reason};
 
@@ -28,7 +28,7 @@ const MAX_PAUSE: Duration = Duration::from_millis(100);
 const MAX_DEAD_LETTER_PAUSE: Duration = Duration::from_secs(1);
 
 /// The number of statements that delete messages or extend leases at the same time.
-const MAX_UPDATERS: usize = 2;
+const MAX_UPDATERS: u32 = 2;
 
 const RECEIVE: &str = "SELECT * FROM {schema}.queue_receive($1, $2, $3, $4, $5, $6, $7)";
 
@@ -69,6 +69,7 @@ struct UpdateCall(Receipt, Option<i64>);
 impl Call for UpdateCall {
     /// Each call can take an advisory lock, and PostgreSQL reserves room for 64 locks per connection.
     const MAX_CALLS: usize = 64;
+    const LINGER: Duration = LINGER;
 
     fn parameters(calls: &[Self]) -> Vec<Parameter<'_>> {
         fn column<'a, T>(calls: &'a [UpdateCall], field: fn(&'a UpdateCall) -> T) -> Vec<T> {

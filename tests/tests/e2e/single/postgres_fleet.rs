@@ -1,6 +1,7 @@
 //! Tests fleets that keep everything in PostgreSQL.
 
 use std::cell::Cell;
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use futures_util::future::join_all;
@@ -62,6 +63,30 @@ async fn replicated() -> (Postgres, Postgres, Sql, String) {
     (primary, standby, sql, url)
 }
 
+/// Like a provider, repeats each event until it gets a 2xx response, and only then sends the next. Returns those events.
+async fn send_in_order(
+    key: char,
+    addresses: &[Cell<SocketAddr>],
+    is_sending: &Cell<bool>,
+) -> Vec<String> {
+    let mut sent = Vec::new();
+    let mut gateways = addresses.iter().cycle();
+    while is_sending.get() {
+        let id = format!("{key}{}", sent.len());
+        let order = setup::order("acme/orders", SECRET, &id, &id[..1], "");
+        let mut connection = Connection::to(gateways.next().unwrap().get());
+        if connection
+            .deliver(&order)
+            .await
+            .is_ok_and(|response| response.is_success())
+        {
+            sent.push(format!("/acme/orders {id}"));
+        }
+        tokio::time::sleep(Duration::from_millis(20)).await;
+    }
+    sent
+}
+
 #[tokio::test]
 async fn kills_a_frozen_worker_and_a_failover_lose_and_reorder_nothing() {
     const KEYS: [char; 8] = ['a', 'b', 'c', 'd', 'e', 'f', 'g', 'h'];
@@ -73,29 +98,11 @@ async fn kills_a_frozen_worker_and_a_failover_lose_and_reorder_nothing() {
     );
     let site = migrated_site(&url, "", &sections).await;
     let (first_gateway, other_gateway) = (start_gateway(&site).await, start_gateway(&site).await);
-    let (killed_worker, frozen_worker) = (start_worker(&site).await, start_worker(&site).await);
+    let killed_worker = start_worker(&site).await;
     let addresses = [&first_gateway, &other_gateway].map(|gateway| Cell::new(gateway.ingress));
     let is_sending = Cell::new(true);
 
-    // Like a provider, each sender repeats an event until it gets a 2xx response, and only then sends the next.
-    let senders = KEYS.map(async |key| {
-        let mut sent = Vec::new();
-        let mut gateways = addresses.iter().cycle();
-        while is_sending.get() {
-            let id = format!("{key}{}", sent.len());
-            let order = setup::order("acme/orders", SECRET, &id, &id[..1], "");
-            let mut connection = Connection::to(gateways.next().unwrap().get());
-            if connection
-                .deliver(&order)
-                .await
-                .is_ok_and(|response| response.is_success())
-            {
-                sent.push(format!("/acme/orders {id}"));
-            }
-            tokio::time::sleep(Duration::from_millis(20)).await;
-        }
-        sent
-    });
+    let senders = KEYS.map(|key| send_in_order(key, &addresses, &is_sending));
     let delivered = |key: char| {
         let mut events = application.mock.effects();
         events.retain(|event| event.contains(&format!(" {key}")));
@@ -126,9 +133,12 @@ async fn kills_a_frozen_worker_and_a_failover_lose_and_reorder_nothing() {
         first_gateway.kill().await.unwrap();
         let gateway = start_gateway(&site).await;
         addresses[0].set(gateway.ingress);
-        frozen_worker.signal(Signal::STOP).unwrap();
         with_leases().await;
         killed_worker.kill().await.unwrap();
+        let frozen_worker = start_worker(&site).await;
+        progress().await;
+        with_leases().await;
+        frozen_worker.signal(Signal::STOP).unwrap();
         let worker = start_worker(&site).await;
         progress().await;
         frozen_worker.signal(Signal::CONT).unwrap();
@@ -140,9 +150,9 @@ async fn kills_a_frozen_worker_and_a_failover_lose_and_reorder_nothing() {
         assert_eq!(promoted.query("SELECT pg_promote()").await, "t");
         progress().await;
         is_sending.set(false);
-        (gateway, worker, promoted)
+        (gateway, [worker, frozen_worker], promoted)
     };
-    let (sent, (_gateway, _worker, promoted)) = tokio::join!(join_all(senders), faults);
+    let (sent, (_gateway, _workers, promoted)) = tokio::join!(join_all(senders), faults);
 
     let left = "SELECT (SELECT count(*) FROM hookgate.queue_messages) + (SELECT count(*) FROM hookgate.backlog_events)";
     testing::until(&promoted, left, "0").await;
