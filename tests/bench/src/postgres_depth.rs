@@ -24,11 +24,11 @@ const HOUR: Duration = Duration::from_hours(1);
 /// Adds `count` copies of the queue's first message. `key` is an SQL expression of their number `n`.
 async fn fill(sql: &Sql, count: u32, key: &str) {
     sql.query(&format!(
-        "DO $$ BEGIN FOR first IN 1 .. {count} BY 64 LOOP
+        "DO $$ BEGIN FOR lowest IN 1 .. {count} BY 64 LOOP
              PERFORM hookgate.queue_send(ids, groups, tenants, checksums, contents, 0, ids) FROM (
                  SELECT array_agg(n::text) ids, array_agg({key}) groups, array_agg(tenant) tenants,
                      array_agg(checksum) checksums, array_agg(content) contents
-                 FROM generate_series(first, least(first + 63, {count})) n, sample
+                 FROM generate_series(lowest, least(lowest + 63, {count})) n, sample
              ) batch;
              COMMIT;
          END LOOP; END $$"
