@@ -6,20 +6,16 @@
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::Path;
-use std::time::Duration;
 
-use hookgate_backend::queue::consume::{LimitsFrom, MAX_VISIBILITY_TIMEOUT, QueuePolicy};
+use hookgate_backend::queue::consume::{LimitsFrom, QueuePolicy};
 use hookgate_listeners::sqs::access_secret::AccessSecret;
 use hookgate_listeners::sqs::{AccessKeys, key_id};
 
 use super::problem::{KeyPath, Problem, Problems};
-use super::queue::{Listen, SQS_MAX_RETENTION};
+use super::queue::Listen;
+use super::queue::policy::{WORKER_RECEIVES, validate_policy};
 use super::secret::{Environment, SecretRef};
-use super::units::format_duration;
 use super::{Config, LoadedConfig};
-
-/// The default of `queue.embedded.max_receives` if the file configures a worker.
-pub(super) const WORKER_RECEIVES: u32 = 100;
 
 /// The settings of the listener for consumers of the embedded queue.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -110,36 +106,6 @@ pub(super) fn policy(config: &Config, delivers: bool, problems: &mut Problems) -
     };
     validate_policy(&policy, "embedded", problems);
     policy
-}
-
-/// Checks the values that come from `[queue.SECTION]`.
-pub(super) fn validate_policy(policy: &QueuePolicy, section: &str, problems: &mut Problems) {
-    let at = |key| KeyPath::new(&["queue", section, key]);
-    let minimum = Duration::from_mins(1);
-    for (key, kept) in [
-        ("retention", policy.retention),
-        ("dead_letter_retention", policy.dead_retention),
-    ] {
-        if !(minimum..=SQS_MAX_RETENTION).contains(&kept) {
-            let message = format!(
-                "{} is not between 1 minute and 14 days",
-                format_duration(kept)
-            );
-            problems.add_new(Problem::error(at(key), message));
-        }
-    }
-    if policy.max_receives == 0 {
-        let message = "the value is zero, so no message could ever be received";
-        problems.add_new(Problem::error(at("max_receives"), message));
-    }
-    let visibility = policy.visibility;
-    if visibility.is_zero() || visibility > MAX_VISIBILITY_TIMEOUT {
-        let message = format!(
-            "{} is not between 1 second and 12 hours",
-            format_duration(visibility)
-        );
-        problems.add_new(Problem::error(at("visibility"), message));
-    }
 }
 
 impl LoadedConfig {

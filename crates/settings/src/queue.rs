@@ -5,6 +5,7 @@
 
 #![deny(clippy::wildcard_enum_match_arm)]
 
+pub(crate) mod policy;
 mod postgres;
 
 use std::collections::{BTreeMap, HashMap, HashSet};
@@ -39,7 +40,7 @@ const SQS_WINDOW: Duration = Duration::from_secs(300);
 const SQS_SCAN_LIMIT: u64 = 120_000;
 
 /// The longest retention of an SQS queue or dead-letter queue (SQS quotas, message retention).
-pub(super) const SQS_MAX_RETENTION: Duration = Duration::from_hours(14 * 24);
+const SQS_MAX_RETENTION: Duration = Duration::from_hours(14 * 24);
 
 /// The queue to which accepted events are written.
 #[derive(Debug, Deserialize)]

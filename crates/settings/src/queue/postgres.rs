@@ -5,7 +5,7 @@ use hookgate_worker::hosted::{NamedDatabase, WorkerSections};
 use serde::Deserialize;
 
 use super::Queue;
-use crate::listen::{WORKER_RECEIVES, validate_policy};
+use super::policy::{WORKER_RECEIVES, validate_policy};
 use crate::problem::{KeyPath, Problem, Problems};
 use crate::units::Time;
 
