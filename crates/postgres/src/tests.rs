@@ -239,7 +239,7 @@ async fn the_first_schema_version_still_works_and_is_migrated_with_its_rows() {
         message.contains("is at version 1, and this worker needs 2"),
         "{message}"
     );
-    assert_eq!(settings.migrate().await, Ok(Migrated { from: 1, to: 5 }));
+    assert_eq!(settings.migrate().await, Ok(Migrated { from: 1, to: 6 }));
     later.check(&["outbox"]).await.unwrap();
     let query =
         "SELECT hookgate.is_first('e1', 'a'), max(works_from) FROM hookgate.schema_versions";
@@ -259,7 +259,7 @@ async fn only_one_of_several_concurrent_migrations_is_applied() {
         .map(|done| (done.from, done.to))
         .collect();
     all.sort_unstable();
-    assert_eq!(all, [(0, 5), (5, 5), (5, 5), (5, 5)]);
+    assert_eq!(all, [(0, 6), (6, 6), (6, 6), (6, 6)]);
     Database::new(settings)
         .check(&["webhook_events"])
         .await
@@ -292,15 +292,15 @@ async fn a_failed_migration_rolls_back() {
 #[tokio::test]
 async fn a_newer_schema_is_used_unless_it_is_incompatible_with_this_worker() {
     let (sql, settings) = migrated().await;
-    sql.query("INSERT INTO hookgate.schema_versions VALUES (6, 5)")
-        .await;
-    assert_eq!(settings.migrate().await, Ok(Migrated { from: 6, to: 6 }));
-    Database::new(settings.clone()).check(&[]).await.unwrap();
     sql.query("INSERT INTO hookgate.schema_versions VALUES (7, 6)")
+        .await;
+    assert_eq!(settings.migrate().await, Ok(Migrated { from: 7, to: 7 }));
+    Database::new(settings.clone()).check(&[]).await.unwrap();
+    sql.query("INSERT INTO hookgate.schema_versions VALUES (8, 7)")
         .await;
     let message = connection_error(&sql.url).await;
     assert!(
-        message.contains("is at version 7, which needs a worker that supports version 6"),
+        message.contains("is at version 8, which needs a worker that supports version 7"),
         "{message}"
     );
     assert_eq!(settings.migrate().await.unwrap_err().to_string(), message);
