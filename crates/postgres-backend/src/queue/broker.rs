@@ -85,7 +85,7 @@ impl Call for UpdateCall {
     }
 }
 
-/// What one receive passes on to the next.
+/// The state that is kept between receives.
 #[derive(Default)]
 struct PollState {
     /// The lowest name of a tenant whose turn it is.
