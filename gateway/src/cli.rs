@@ -126,6 +126,9 @@ pub enum Command {
     /// Test the routes with an event, or list, create, change or delete a tenant's routes through the management API
     #[command(subcommand, after_help = help::ROUTES, mut_subcommands(routes::with_help))]
     Routes(routes::RoutesCommand),
+    /// Bind the accounts of a shared source to tenants
+    #[command(subcommand, after_help = help::ACCOUNTS, mut_subcommands(|command| command.after_help(help::ACCOUNTS)))]
+    Accounts(api::accounts::AccountsCommand),
     /// List, create or revoke the tokens of the management API
     #[command(subcommand, after_help = help::TOKENS, mut_subcommands(|command| command.after_help(help::TOKENS)))]
     Tokens(api::tokens::TokensCommand),
@@ -212,6 +215,7 @@ pub fn run(command: Command, out: &mut dyn Write, err: &mut dyn Write) -> u8 {
         Command::Tenants(command) => command.run(out, err),
         Command::Sources(command) => command.run(out, err),
         Command::Routes(command) => routes::run(&command, out, err),
+        Command::Accounts(command) => command.run(out, err),
         Command::Tokens(command) => command.run(out, err),
         Command::Migrate(WithJson { command, json }) => {
             json_report::run(json, out, |out, _| worker::migrate(&command, out, err))

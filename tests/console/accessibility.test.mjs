@@ -43,4 +43,10 @@ scenario('no page has a serious accessibility violation, in either theme or on a
   await sample.api('POST', 'tokens', { name: 'support', role: 'viewer' });
   for (const path of ['/tokens', '/new-token', '/audit', '/tenants/acme/limits', '/tenants/acme/portal-links']) await check(path);
   for (const path of ofTenant) await check(`/tenants/acme${path}`);
+  await sample.addTenant('platform');
+  await sample.share('platform');
+  for (const shop of ['one.example.com', 'two.example.com']) await sample.send('platform', { shop });
+  await finds('/accounts', 'two.example.com');
+  await sample.api('PUT', 'tenants/acme/accounts/platform/orders/one.example.com');
+  for (const path of ['/accounts', '/tenants/acme/accounts', '/tenants/acme/accounts/replay?source=platform/orders&account=one.example.com']) await check(path);
 });

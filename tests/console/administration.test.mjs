@@ -151,3 +151,34 @@ scenario('errors and warnings name fields, and have no TOML, flag or backtick', 
     assert.doesNotMatch(messages, /`| = | --|\[[[a-z]/);
   }
 });
+
+scenario('an unbound account is bound, and its earlier events are replayed to the tenant', { statuses: [404] }, async ({ sample, page, signInAs, finds, open, sees, text, follow, press }) => {
+  for (const name of ['platform', 'acme']) await sample.addTenant(name);
+  await sample.share('platform');
+  await sample.send('platform', { customer: 'ann', shop: MARKUP });
+  await signInAs();
+  await finds('/accounts', MARKUP);
+  const bindTo = async (tenant) => {
+    await page.getByLabel('Tenant for the account').fill(tenant);
+    await press('Bind');
+  };
+  await bindTo('acne');
+  await sees('no such tenant');
+  await bindTo('acme');
+  await press('Replay 1 event');
+  await page.waitForURL(/tenants\/acme\/replays\//);
+  await finds('/tenants/acme/replays', 'completed');
+  await open('/tenants/acme/sources');
+  await sees('platform_orders');
+  await follow(MARKUP);
+  await sees('ann');
+  await open('/accounts');
+  await sees('There are no unbound accounts');
+
+  await open('/tenants/acme/accounts');
+  await page.getByText('Unbind…').click();
+  await press('Unbind the account');
+  await sees('No account is bound');
+  await open('/tenants/acme/sources');
+  assert.doesNotMatch(await text(), /Shared sources/);
+});

@@ -99,6 +99,12 @@ export class Sample {
     await this.api('PUT', `tenants/${name}/sources/orders`, { plugin: 'hmac', secrets: { secret: [SECRET] }, options });
   }
 
+  /** Shares a tenant's source `orders`, whose events have their account in `shop`. */
+  async share(name) {
+    const { settings } = await this.api('GET', `tenants/${name}/sources/orders`);
+    await this.api('PUT', `tenants/${name}/sources/orders`, { ...settings, account: 'json:/shop' });
+  }
+
   /** Sends a delivery, and returns its status and its id. */
   async send(tenant, body, { id = `evt_${randomUUID().slice(-12)}`, type = TYPES[0], hash = 'sha256', headers } = {}) {
     const bytes = body instanceof Buffer ? body : JSON.stringify(body);

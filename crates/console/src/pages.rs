@@ -1,5 +1,6 @@
 //! One module for each section of the console.
 
+pub(crate) mod accounts;
 pub(crate) mod audit;
 pub(crate) mod destination_form;
 pub(crate) mod destinations;

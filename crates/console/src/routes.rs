@@ -19,7 +19,7 @@ use crate::pages::editor::{self, ObjectForm};
 use crate::pages::routing::RouteForm;
 use crate::pages::source_form::{self, SourceForm};
 use crate::pages::{
-    audit, destinations, event, events, limits, overview, parked, parked_list, plugins,
+    accounts, audit, destinations, event, events, limits, overview, parked, parked_list, plugins,
     portal_links, preview, rejections, replays, routing, sign_in, source, sources, tenant, tenants,
     tokens,
 };
@@ -56,6 +56,10 @@ fn shared_pages() -> Routes {
             "/destinations/{object}",
             show(destinations::show).merge(act(destinations::change)),
         )
+        .route(
+            "/accounts",
+            show(accounts::list).merge(act(accounts::change)),
+        )
         .route("/parked", show(parked_list::list))
         .route("/tokens", show(tokens::list).merge(act(tokens::revoke)))
         .route(
@@ -82,6 +86,10 @@ fn tenant_pages() -> Routes {
         .route(
             "/sources/{object}/rotate",
             show(source_form::show_rotation).merge(act(source_form::rotate)),
+        )
+        .route(
+            "/accounts/replay",
+            show(accounts::show_replay).merge(act(accounts::replay)),
         )
         .route("/new-destination", edit::<DestinationForm>())
         .route("/destinations/{object}/edit", edit::<DestinationForm>())

@@ -81,7 +81,7 @@ fn rule(method: &Method, route: &str) -> Option<Rule> {
             [
                 "tenants" | "tokens" | "audit" | "encryption-keys" | "plugins" | "events"
                 | "rejections" | "parked" | "activity" | "health" | "backlogs" | "queue"
-                | "timelines" | "gaps" | "replays" | "claims",
+                | "timelines" | "gaps" | "replays" | "claims" | "unbound-accounts",
             ]
             | ["replays", "{replay}"]
             | ["parked", "audit"]
@@ -113,9 +113,10 @@ fn tenant_rule(method: &str, segments: &[&str]) -> Option<Rule> {
             | [
                 "limits" | "events" | "rejections" | "replays" | "parked" | "sources"
                 | "destinations" | "routes" | "routing" | "activity" | "health" | "backlogs"
-                | "usage" | "timelines" | "gaps",
+                | "usage" | "timelines" | "gaps" | "accounts",
             ]
             | ["sources" | "destinations" | "routes", "{name}"]
+            | ["accounts", "{owner}", "{source}", "{account}"]
             | ["destinations", "{name}", "status"]
             | ["deliveries", "{delivery}"]
             | ["deliveries", "{delivery}", "preview" | "message"]
@@ -133,7 +134,9 @@ fn tenant_rule(method: &str, segments: &[&str]) -> Option<Rule> {
             | ["destinations", "{name}", "pause" | "resume" | "test"],
         ) => Rule::Owner,
         ("GET", ["queue"]) => Rule::Viewer,
-        ("PUT" | "DELETE", [] | ["queue"]) | ("PUT", ["limits"]) => Rule::AdminOnly,
+        ("PUT" | "DELETE", [] | ["queue"] | ["accounts", "{owner}", "{source}", "{account}"])
+        | ("POST", ["accounts", "{owner}", "{source}", "{account}", "replay"])
+        | ("PUT", ["limits"]) => Rule::AdminOnly,
         _ => return None,
     })
 }

@@ -1,5 +1,6 @@
 //! The HTTP interface under `/api/v1`. Handlers only convert requests and responses, and `guard` runs before all of them.
 
+mod accounts;
 mod backlogs;
 mod claims;
 mod destinations;
@@ -75,6 +76,7 @@ pub struct Api {
 fn routes() -> OpenApiRouter<Arc<ApiState>> {
     let all = tenants::routes()
         .merge(queue::routes())
+        .merge(accounts::routes())
         .merge(objects::routes())
         .merge(trials::routes())
         .merge(test_events::routes())

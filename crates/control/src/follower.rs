@@ -20,6 +20,7 @@ use tokio::sync::{oneshot, watch};
 use crate::host::Host;
 use crate::identity::{ControlGuard, ExpectedStore};
 use crate::metrics::ControlMetrics;
+use crate::store::accounts::FormerAccounts;
 use replica::Replica;
 
 /// The log target of this module and its submodules.
@@ -61,6 +62,8 @@ pub struct Deletion {
     pub reserved_until: u64,
     /// Whether any process has finished removing the tenant's data.
     pub is_finished: bool,
+    /// The accounts that the tenant had.
+    pub former: Arc<FormerAccounts>,
 }
 
 /// The state that the thread publishes.

@@ -69,6 +69,7 @@ pub use metrics::ControlMetrics;
 pub use model::brand::{Brand, Logo};
 pub use model::document::{SkippedObjects, TenantConfig, TenantDocument};
 pub use model::state::TenantState;
+pub use operations::accounts::{Account, EarlierEvents, UnboundAccount};
 pub use operations::activity::{Activity, ActivityCounts, Health, LatestResults};
 pub use operations::call::ManagedBy;
 pub use operations::events::{
@@ -85,6 +86,7 @@ pub use operations::search::TextScan;
 pub use operations::sessions::Session;
 pub use operations::tenants::Tenant;
 pub use problem::{Finding, ProblemDetails};
+pub use store::accounts::{FormerAccounts, account_key};
 pub use store::parking_records::ParkingRecord;
 pub use store::plugins::PluginVersion;
 pub use store::{ControlStore, back_up};

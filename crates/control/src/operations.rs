@@ -3,6 +3,7 @@
 //! A change reads its tenant, edits and validates it outside any transaction, and stores it if nobody else has changed the
 //! tenant meanwhile. Otherwise it starts again.
 
+pub(crate) mod accounts;
 pub(crate) mod activity;
 pub(crate) mod call;
 pub(crate) mod events;

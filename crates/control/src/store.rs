@@ -1,5 +1,6 @@
 //! Opens a control store. Each table has a submodule. SQLite and PostgreSQL run the same statements.
 
+pub(crate) mod accounts;
 pub(crate) mod audit;
 mod database;
 mod display_names;

@@ -57,12 +57,16 @@ fn estimate(file: &RecordFile) -> Option<&HashMap<Option<String>, u64>> {
     Some(file.tenant_bytes.get_or_init(|| tenants))
 }
 
-/// Claim keys and ordering keys begin with the tenant's name and a dot, unless they are digests, which have no dot.
+/// Claim keys and ordering keys begin with the tenant's name and a dot, unless they are digests, which have no dot. The
+/// claim of a shared source's event has the owner's name, so its group comes first.
 fn tenant_of(key: &RecordKey, value: &RecordValue) -> Option<String> {
     let prefix_of = |name: &str| Some(name.split_once('.')?.0.to_owned());
     match key.kind {
         RecordKind::Claim => {
-            prefix_of(&key.name).or_else(|| prefix_of(&decode_claim(value).ok()?.group))
+            let group = decode_claim(value).ok().map(|claim| claim.group);
+            group
+                .and_then(|group| prefix_of(&group))
+                .or_else(|| prefix_of(&key.name))
         }
         RecordKind::Sent => prefix_of(&key.name),
         RecordKind::Receipt => None,

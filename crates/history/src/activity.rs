@@ -4,11 +4,11 @@
 
 use std::collections::BTreeMap;
 
-use hookgate_message::attribute;
+use hookgate_message::{Context, attribute, header};
 use uuid::Uuid;
 
 use crate::key;
-use crate::record::{Record, Step, StepKind};
+use crate::record::{EventRecord, Record, Step, StepKind};
 
 pub(crate) const MINUTE: u64 = 60_000;
 
@@ -75,13 +75,15 @@ impl Counts {
     }
 }
 
-/// Distinguishes the two kinds of [`Health`].
+/// Distinguishes the kinds of [`Health`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Endpoint {
     /// A source, by its name without the tenant.
     Source = 0,
     /// A destination, by its full name.
     Destination = 1,
+    /// An account whose events have stayed with the owner of a shared source, as `SOURCE/ACCOUNT`.
+    Account = 2,
 }
 
 /// The latest results at a source or a destination. Times are milliseconds since the Unix epoch, or 0 for never.
@@ -130,6 +132,7 @@ pub(crate) struct TenantTally {
     pub counts: BTreeMap<(u64, u32), u64>,
     pub sources: BTreeMap<String, Health>,
     pub destinations: BTreeMap<String, Health>,
+    pub accounts: BTreeMap<String, Health>,
 }
 
 impl TenantTally {
@@ -186,6 +189,7 @@ impl Tally {
                     .unwrap_or_default();
                 if let Some(source) = source.trim_start_matches('/').split_once('/') {
                     self.received(source, measure::ACCEPTED, event.queued_at);
+                    self.note_account(source, event);
                 }
             }
             Record::Step {
@@ -198,6 +202,27 @@ impl Tally {
                 self.attempted(tenant, *event, *at, step);
             }
             Record::Event(_) | Record::Step { .. } | Record::Delivery(_) => {}
+        }
+    }
+
+    /// Notes the account of an event that has stayed with its source's owner.
+    fn note_account(&mut self, (tenant, source): (&str, &str), event: &EventRecord) {
+        // Few events have an account, and searching is much faster than parsing.
+        let context = event.message.attribute(attribute::HOOKGATE);
+        let context =
+            context.filter(|json| !source.contains('_') && json.contains(header::ACCOUNT));
+        if let Some(Ok(context)) = context.map(serde_json::from_str::<Context<'_>>)
+            && let Some(account) = context.header(header::ACCOUNT)
+        {
+            update(&mut self.0, tenant, |tally| {
+                update(
+                    &mut tally.accounts,
+                    &format!("{source}/{account}"),
+                    |health| {
+                        health.succeed(event.queued_at);
+                    },
+                );
+            });
         }
     }
 

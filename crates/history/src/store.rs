@@ -1,5 +1,6 @@
 //! Opens a history store, and runs its transactions. Each kind of operation has a submodule.
 
+pub(crate) mod accounts;
 pub(crate) mod activity;
 mod erase;
 pub(crate) mod gaps;

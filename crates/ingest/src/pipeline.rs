@@ -275,13 +275,15 @@ impl<B: Backend> Gateway<B> {
             Err(outcome) => return outcome,
         };
 
-        // 3. Identify its event.
+        // 3. Identify its event, and the tenant that it belongs to.
+        let is_shared = ready.identity.account.is_some();
         let authenticated = AuthenticatedDelivery {
             delivery,
             event,
             verified,
             arrived,
             resource,
+            tenants: is_shared.then(|| self.tenants.load_full()),
         };
         let identified = if is_large {
             Box::pin(self.identifier.identify_large(source, authenticated)).await
@@ -290,10 +292,16 @@ impl<B: Backend> Gateway<B> {
         };
 
         // 4. Claim and queue the event, or spill it.
-        match identified {
-            Ok(pending) => self.queue_or_spill(source, pending).await,
-            Err(outcome) => outcome,
+        let pending = match identified {
+            Ok(pending) => pending,
+            Err(outcome) => return outcome,
+        };
+        let binding = pending.binding();
+        let outcome = self.queue_or_spill(source, pending).await;
+        if is_shared && matches!(outcome, Outcome::Accepted(_)) {
+            self.telemetry.account_event(&source.metrics, binding);
         }
+        outcome
     }
 
     /// Queues an event, or spills it if that fails and its source allows it. An event is also spilled while earlier ones wait
@@ -304,7 +312,7 @@ impl<B: Backend> Gateway<B> {
         mut pending: PendingEvent,
     ) -> Outcome {
         let is_blocked = self.spill.index.blocks(
-            (&source.tenant, &source.name),
+            pending.names(),
             &pending.group,
             pending.delivery.received_at,
         );

@@ -28,7 +28,7 @@ const CAUGHT_UP: u64 = 1000;
 /// after the clock was set back.
 const MAX_DEFERRAL: u64 = 30_000;
 
-/// The names of a tenant and its source.
+/// The names of a tenant and its source, which may be another tenant's shared source.
 pub type SourceNames = (Name, Name);
 
 /// A spilled event.
@@ -63,7 +63,7 @@ impl SpillEntry {
 
     fn parse(object: &ListedObject) -> Option<(SourceNames, Self)> {
         let mut parts = object.key.strip_prefix(SPILL)?.split(['/', '.']);
-        let names = (Name::new(parts.next()?)?, Name::new(parts.next()?)?);
+        let names = (Name::new(parts.next()?)?, Name::of_source(parts.next()?)?);
         let entry = Self {
             delivery: parts.next()?.parse().ok()?,
             group: u64::from_str_radix(parts.next()?, 16).ok()?,

@@ -3,6 +3,7 @@
 //! A source that cannot work, for example because its plugin or secret is missing, is also part of the snapshot. It
 //! responds with 503 and reports the reason to the operator, without affecting other sources.
 
+mod bindings;
 mod quota;
 mod rejections;
 
@@ -11,6 +12,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
+pub use bindings::{AccountRule, Bindings, BoundTenant, TenantAccounts};
 use hookgate_backend::delivery::signatures::KeptSignatures;
 use hookgate_backend::delivery::{EventPart, Name, Ordering};
 use hookgate_plugin_host::ordering::KeyLocator;
@@ -36,6 +38,10 @@ pub struct Tenants {
     managed: HashTrieMapSync<Name, TenantSources>,
     /// The numbers of sources that require a client certificate, in the file and in the management API.
     with_client_certificate: (usize, usize),
+    /// The accounts that the configuration file binds. They take precedence.
+    file_bindings: Bindings,
+    /// The accounts that the management API binds.
+    managed_bindings: Bindings,
 }
 
 type TenantSources = HashMap<Name, Arc<Source>>;
@@ -59,6 +65,7 @@ impl Tenants {
         Self {
             by_tenant: Arc::clone(&self.by_tenant),
             with_client_certificate: (self.with_client_certificate.0, 0),
+            file_bindings: self.file_bindings.clone(),
             ..Self::default()
         }
     }
@@ -69,6 +76,8 @@ impl Tenants {
         Self {
             by_tenant: Arc::clone(&file.by_tenant),
             managed: self.managed.clone(),
+            file_bindings: file.file_bindings.clone(),
+            managed_bindings: self.managed_bindings.clone(),
             with_client_certificate: (
                 file.with_client_certificate.0,
                 self.with_client_certificate.1,
@@ -76,9 +85,37 @@ impl Tenants {
         }
     }
 
-    /// Returns the next snapshot, in which a tenant of the management API has these sources.
+    /// Replaces the accounts that the configuration file binds.
     #[must_use]
-    pub fn with_managed(&self, tenant: &Name, sources: &[Arc<Source>]) -> Self {
+    pub fn with_file_bindings(self, file_bindings: Bindings) -> Self {
+        Self {
+            file_bindings,
+            ..self
+        }
+    }
+
+    /// Returns the accounts that the configuration file binds.
+    pub fn file_bindings(&self) -> Bindings {
+        self.file_bindings.clone()
+    }
+
+    /// Returns the tenant to which an account of a shared source is bound.
+    pub fn bound_tenant(&self, shared_name: &Name, account: &str) -> Option<&Arc<BoundTenant>> {
+        self.file_bindings
+            .find(shared_name, account)
+            .or_else(|| self.managed_bindings.find(shared_name, account))
+    }
+
+    /// Returns the next snapshot, in which a tenant of the management API has these sources and accounts.
+    #[must_use]
+    pub fn with_managed(
+        &self,
+        tenant: &Name,
+        sources: &[Arc<Source>],
+        accounts: Option<Arc<BoundTenant>>,
+    ) -> Self {
+        let mut managed_bindings = self.managed_bindings.clone();
+        managed_bindings.set(tenant, accounts);
         let by_name = sources
             .iter()
             .map(|source| (source.name.clone(), Arc::clone(source)));
@@ -89,6 +126,8 @@ impl Tenants {
                 self.with_client_certificate.1 + count_client_certificates(sources)
                     - count_client_certificates(self.managed(tenant)),
             ),
+            file_bindings: self.file_bindings.clone(),
+            managed_bindings,
             managed: if sources.is_empty() {
                 self.managed.remove(tenant)
             } else {
@@ -105,9 +144,9 @@ impl Tenants {
             .flat_map(HashMap::values)
     }
 
-    /// Returns whether the configuration file has sources of this tenant.
+    /// Returns whether the configuration file has sources or accounts of this tenant.
     pub fn is_in_file(&self, tenant: &str) -> bool {
-        self.by_tenant.contains_key(tenant)
+        self.by_tenant.contains_key(tenant) || self.file_bindings.tenant(tenant).is_some()
     }
 
     fn tenant(&self, name: &str) -> Option<&TenantSources> {
@@ -140,17 +179,29 @@ impl Tenants {
         ready.filter(|ready| !ready.unguarded.is_empty()).count()
     }
 
-    /// Returns each tenant that has a source, with its quota.
+    /// Returns each tenant that has a source or an account, with its quota.
     pub fn quotas(&self) -> impl Iterator<Item = (&Name, &TenantQuota)> {
+        let bound = self.file_bindings.tenant_names();
+        let bound = bound.chain(self.managed_bindings.tenant_names());
         self.by_tenant
             .keys()
             .chain(self.managed.keys())
+            .chain(bound.filter(|tenant| self.tenant(tenant.as_str()).is_none()))
             .filter_map(|tenant| Some((tenant, &**self.quota(tenant)?)))
     }
 
-    /// Returns the quota of a tenant that has a source.
+    /// Returns the quota of a tenant that has a source or an account.
     pub fn quota(&self, tenant: &Name) -> Option<&Arc<TenantQuota>> {
-        Some(&self.tenant(tenant.as_str())?.values().next()?.quota)
+        let name = tenant.as_str();
+        if let Some(sources) = self.tenant(name) {
+            return Some(&sources.values().next()?.quota);
+        }
+        let in_file = self.file_bindings.tenant(name);
+        Some(
+            &in_file
+                .or_else(|| self.managed_bindings.tenant(name))?
+                .quota,
+        )
     }
 
     /// Copies from the previous snapshot which sources have slow plugin calls and how much of each quota is used, so that
@@ -308,6 +359,8 @@ pub struct IdentityRules {
     pub public_url_query: Option<String>,
     /// The location of an ordering key that takes precedence over the plugin's. It has no effect on deduplication.
     pub ordering_key: Option<KeyLocator>,
+    /// Set if the source is shared with other tenants.
+    pub account: Option<AccountRule>,
 }
 
 /// The reason why a source is unavailable, for reporting to the operator.

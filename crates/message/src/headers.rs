@@ -16,6 +16,11 @@ pub mod header {
     pub const QUERY: &str = "ce-hookgatequery";
     /// The marks of the URLs to which Hookgate has sent the event on its way, by which it detects loops.
     pub const VIA: &str = "ce-hookgatevia";
+    /// The provider's account that the event belongs to. The gateway stores it among the request's headers, and discards a
+    /// header of this name from the sender.
+    pub const ACCOUNT: &str = "ce-hookgateaccount";
+    /// The tenant of an event that has an account.
+    pub const TENANT: &str = "ce-hookgatetenant";
 
     /// Percent-encodes the value of a `ce-` header.
     pub fn encode(text: &str) -> String {
@@ -32,6 +37,7 @@ impl Received<'_> {
         let context = &self.context;
         let flags = &self.context.flags;
         let path = Some(&*context.path).filter(|path| !path.is_empty());
+        let account = self.account();
         [
             (attribute::SPECVERSION, Some("1.0".into())),
             (attribute::ID, encoded(self.id)),
@@ -56,9 +62,16 @@ impl Received<'_> {
             (header::METHOD, context.method.as_deref().and_then(encoded)),
             (header::PATH, path.and_then(encoded)),
             (header::QUERY, context.query.as_deref().and_then(encoded)),
+            (header::TENANT, account.and_then(|_| encoded(self.tenant))),
+            (header::ACCOUNT, account.and_then(encoded)),
         ]
         .into_iter()
         .filter_map(|(name, value)| Some((name, value?)))
+    }
+
+    /// Returns the provider's account that the event belongs to, if its source has the setting `account`.
+    pub fn account(&self) -> Option<&str> {
+        self.context.header(header::ACCOUNT)
     }
 
     /// Returns the event's [idempotency key](Self::effect), percent-encoded for use in a header.

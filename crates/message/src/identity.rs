@@ -15,6 +15,8 @@ pub const MAX_EVENT_ID: usize = 512;
 /// The name of a tenant or a source, matching `[a-z0-9][a-z0-9-]{0,62}`.
 ///
 /// A name never contains `.` or `~`, so `.` can separate names and a `~` prefix can never be mistaken for a name.
+///
+/// A tenant receives the events of its accounts under a [shared source's name](Self::shared), which has an underscore.
 #[derive(Clone, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct Name(Arc<str>);
 
@@ -27,6 +29,23 @@ impl Name {
             && lower(&bytes[0])
             && bytes.iter().all(|b| lower(b) || *b == b'-');
         matches.then(|| Self(text.into()))
+    }
+
+    /// Returns the name under which other tenants receive events from the source `source` of the tenant `owner`:
+    /// `OWNER_SOURCE`. No tenant can give that name to a source of its own.
+    pub fn shared(owner: &Self, source: &Self) -> Self {
+        Self(format!("{owner}_{source}").into())
+    }
+
+    /// Like [`Self::new`], but also accepts the name of a shared source.
+    pub fn of_source(text: &str) -> Option<Self> {
+        Self::new(text).or_else(|| Self::split_shared(text).map(|_| Self(text.into())))
+    }
+
+    /// Reverses [`Self::shared`]. Returns `None` for any other text.
+    pub fn split_shared(text: &str) -> Option<(Self, Self)> {
+        let (owner, source) = text.split_once('_')?;
+        Self::new(owner).zip(Self::new(source))
     }
 
     /// Returns the name as a string slice.

@@ -17,6 +17,7 @@
 //! | [`transform`] | runs transforms, filters and templates for the worker |
 //! | [`sample`] | signed sample requests, for checking a source's configuration |
 
+pub mod account;
 pub mod crypto;
 pub mod delivery;
 pub mod encoding;
@@ -28,6 +29,7 @@ mod interface;
 pub mod json;
 pub mod keys;
 mod limits;
+mod locate;
 pub mod manifest;
 pub mod mismatch;
 pub mod ordering;

@@ -132,6 +132,9 @@ pub struct Manifest {
     pub batch: bool,
     /// A short description of the ordering key that the plugin chooses, if no option determines it.
     pub ordered_by: Option<String>,
+    /// The location of an event's account, which a source with `account = "auto"` uses.
+    #[serde(default, deserialize_with = "text")]
+    pub account: Option<String>,
     /// Whether the scheme signs the URL that the provider called.
     #[serde(default)]
     pub needs_public_url: bool,
@@ -227,6 +230,11 @@ fn notes<'de, D: serde::Deserializer<'de>>(from: D) -> Result<Vec<String>, D::Er
         serde_json::Value::String(one) => vec![one],
         other => serde_json::from_value(other).unwrap_or_default(),
     })
+}
+
+/// Deserializes a string. Other values are ignored, because earlier versions accepted any value for the key.
+fn text<'de, D: serde::Deserializer<'de>>(from: D) -> Result<Option<String>, D::Error> {
+    Ok(serde_json::from_value(serde_json::Value::deserialize(from)?).ok())
 }
 
 fn yes() -> bool {

@@ -1,20 +1,13 @@
 //! Reads the ordering key that a source has chosen. The host does this after authentication, so it works with every plugin.
 
-use std::borrow::Cow;
+use http::HeaderName;
 
-use bytes::Bytes;
-use hookgate_net::body::multipart;
-use http::{HeaderName, HeaderValue};
-
-use crate::delivery::{Delivery, Verification, redact, url};
+use crate::delivery::{Delivery, Verification, redact};
 use crate::grammar::{Grammar, LocatorKind, Locators, alternatives};
-use crate::json::{self, JsonValue};
+use crate::locate::{Located, has_token, locate};
 
 /// The maximum number of alternatives. Each one may cost a pass over the body.
 const MAX_ALTERNATIVES: usize = 8;
-
-/// The number of fields of a form or query that are searched.
-const MAX_FIELDS: usize = 10_000;
 
 /// A source's `ordering_key`: one or more locators, separated by `|`.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -86,84 +79,18 @@ impl KeyLocator {
     pub fn find(&self, delivery: &Delivery, verified: &Verification) -> Option<String> {
         let body = verified.decoded.as_ref().unwrap_or(&delivery.body);
         self.alternatives()
-            .filter_map(|locator| read(locator, delivery, body))
+            .filter_map(|locator| match locate(locator, delivery, body, false) {
+                Located::One(key) => Some(key),
+                Located::Nothing | Located::Several => None,
+            })
             .find(|key| !key.trim().is_empty() && !has_token(key, verified))
     }
 }
 
-fn has_token(key: &str, Verification { tokens, .. }: &Verification) -> bool {
-    !tokens.is_empty()
-        && (redact::body(&Bytes::from(key.to_owned()), tokens) != key
-            || HeaderValue::try_from(key).is_ok_and(|value| redact::holds_token(&value, tokens)))
-}
-
-fn read(locator: &str, delivery: &Delivery, body: &Bytes) -> Option<String> {
-    let (kind, name) = locator.split_once(':')?;
-    let text = |value: &[u8]| String::from_utf8_lossy(value).into_owned();
-    let named = |fields: Fields<'_>| {
-        only(
-            fields
-                .iter()
-                .filter(|(field, _)| **field == *name.as_bytes())
-                .map(|(_, value)| text(value)),
-        )
-    };
-    let in_json = |document: &[u8]| match only(json::lookup_each(document, name))? {
-        JsonValue::Text(text) | JsonValue::Number(text) => Some(text),
-        JsonValue::Boolean(truth) => Some(truth.to_string()),
-        JsonValue::Null | JsonValue::Raw(_) => None,
-    };
-    match kind {
-        "header" => only(delivery.headers.get_all(name).iter()).map(|value| text(value.as_bytes())),
-        "query" => named(pairs(delivery.query()?.as_bytes())),
-        "form" if is_json(body) => None,
-        "form" => named(form(delivery, body)),
-        _ if is_json(body) => in_json(body),
-        // GitHub, Slack and Mandrill can send their JSON as a field of a form.
-        _ => form(delivery, body)
-            .iter()
-            .filter(|(_, value)| is_json(value))
-            .find_map(|(_, value)| in_json(value)),
-    }
-}
-
-/// Returns the value if all values are the same.
-fn only<T: PartialEq>(mut values: impl Iterator<Item = T>) -> Option<T> {
-    let first = values.next()?;
-    values.all(|value| value == first).then_some(first)
-}
-
-/// Decides by the content, because some providers declare the wrong media type.
-fn is_json(text: &[u8]) -> bool {
-    let text = text.strip_prefix("\u{feff}".as_bytes()).unwrap_or(text);
-    matches!(text.trim_ascii_start().first(), Some(b'{' | b'['))
-}
-
-/// Decoded names and values.
-type Fields<'a> = Vec<(Cow<'a, [u8]>, Cow<'a, [u8]>)>;
-
-fn pairs(text: &[u8]) -> Fields<'_> {
-    text.trim_ascii_end()
-        .split(|byte| *byte == b'&')
-        .take(MAX_FIELDS)
-        .map(url::pair)
-        .collect()
-}
-
-fn form<'a>(delivery: &Delivery, body: &'a Bytes) -> Fields<'a> {
-    if !multipart::is_multipart(&delivery.headers) {
-        return pairs(body);
-    }
-    let fields = multipart::fields(&delivery.headers, body)
-        .into_iter()
-        .flatten();
-    fields
-        .map(|(name, value)| (name.into(), value.into()))
-        .collect()
-}
-
 #[cfg(test)]
 mod tests {
+    use http::HeaderValue;
+
     use super::*;
     use crate::delivery::CarriedSecret;
 

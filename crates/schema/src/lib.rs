@@ -17,6 +17,7 @@
 #[macro_use]
 mod declare;
 
+mod account;
 #[cfg(feature = "api")]
 mod addresses;
 #[cfg(feature = "api")]
@@ -34,6 +35,7 @@ mod route;
 mod source;
 pub mod units;
 
+pub use account::*;
 pub use credentials::*;
 pub use destination::*;
 pub use display_name::*;

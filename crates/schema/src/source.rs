@@ -64,6 +64,11 @@ settings! {
         /// `first_sequence` needs the key within which the provider counts. Default: [the plugin's key](providers.md).
         pub ordering_key: Option<String>,
         api(Tenant, String, "Where the ordering key is, such as `json:/data/object/customer`. An event without that value has the plugin's key."),
+        /// Makes this a [shared source](../guides/accounts.md), and says where an event's account is: `"auto"` for Stripe, GitHub,
+        /// Shopify and Slack, or a location as in `ordering_key`, such as `"json:/installation/id"`. An event belongs to the
+        /// tenant that has its account in `accounts`, and otherwise to this source's tenant. Default: none.
+        pub account: Option<String>,
+        api(Admin, String, "Admin only. Shares the source with the tenants to which its accounts are bound. The value says where an event's account is: `auto`, or a location such as `json:/installation/id`."),
         /// Which bytes the provider signs when a body has a `Content-Encoding` (gzip, deflate or br). `"wire"`: the bytes
         /// as sent. `"decoded"`: the decompressed bytes. Default: the plugin's setting, or else `"wire"`. The queue message
         /// always contains the bytes as sent.
@@ -106,7 +111,7 @@ settings! {
         api(Admin, String, "Admin only. How events are handled while the claim store is unreachable: `reject` or `forward`."),
         /// How to handle an authentic event that cannot be queued now. `"reject"`: ask the provider to retry. `"spill"`:
         /// [store it](../guides/limits.md#the-spill) in `[payloads]`, accept it, and queue it later. Default `"spill"` if there is a
-        /// payload store and the provider never retries, otherwise `"reject"`.
+        /// payload store and the provider never retries or the source has `account`, otherwise `"reject"`.
         pub overload: Option<OverloadPolicy>,
         api(Admin, String, "Admin only. How an event that cannot be queued now is handled: `reject` or `spill`."),
         /// Maximum size of a request body, up to `"32MiB"` and half of `server.memory_budget`. Default: `server.max_body`. With

@@ -116,8 +116,8 @@ impl ApiService {
         }
     }
 
-    /// Rejects a reload that would move the store, take over a tenant of the API, or drop a key that tenants need. If the store is
-    /// unreachable, the reload is accepted. This method blocks.
+    /// Rejects a reload that would move the store, take over a tenant or an account of the API, or drop a key that tenants need.
+    /// If the store is unreachable, the reload is accepted. This method blocks.
     pub fn validate(&self, control: &ControlSettings) -> Result<(), String> {
         let before = self.host.settings();
         if control.location.to_string() != before.location.to_string() {
@@ -126,11 +126,11 @@ impl ApiService {
                 before.location, control.location
             ));
         }
-        let has_new_tenant = control
-            .file_tenants
-            .keys()
-            .any(|name| !before.file_tenants.contains_key(name));
-        if !has_new_tenant && before.keys.ids().eq(control.keys.ids()) {
+        let has_new_names = control.file_tenants.iter().any(|(name, document)| {
+            let known = before.file_tenants.get(name);
+            known.is_none_or(|known| known.all_accounts().ne(document.all_accounts()))
+        });
+        if !has_new_names && before.keys.ids().eq(control.keys.ids()) {
             return Ok(());
         }
         let mut errors = check::problems(control);

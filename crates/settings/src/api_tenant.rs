@@ -12,10 +12,12 @@ use hookgate_control::{ControlSettings, Location, RouteCoverage, TenantConfig};
 use hookgate_worker::hosted::preview::{Audience, Previewer};
 use hookgate_worker::hosted::{KeptParts, TenantPlan, tables};
 
+use super::accounts::{self, AccountHolder};
 use super::aws_environment::AwsEnvironment;
 use super::problem::Problems;
 use super::secret::{Environment, ProcessEnvironment};
 use super::settings::SourceSettings;
+use super::worker::ReceivedSource;
 use super::{Config, LoadedConfig, validate, worker};
 
 /// This process's environment, with the secrets of one tenant.
@@ -42,11 +44,20 @@ impl Environment for TenantEnvironment<'_> {
 pub struct ApiTenant {
     /// The tenant's sources.
     pub sources: Vec<SourceSettings>,
+    /// The tenant's accounts, if it has any.
+    pub accounts: Option<AccountHolder>,
     /// The problems that have been found so far.
     pub problems: Problems,
     /// The destinations and filters that need not be built.
     pub kept: KeptParts,
     delivery: tables::Tenant,
+}
+
+fn received(config: &TenantConfig) -> Vec<ReceivedSource<'_>> {
+    let plugins = config.shared_plugins.iter();
+    plugins
+        .filter_map(|(path, plugin)| ReceivedSource::new(&config.name, path.clone(), plugin))
+        .collect()
 }
 
 impl LoadedConfig {
@@ -103,11 +114,18 @@ impl LoadedConfig {
             .unwrap_or_default();
         let written = config.tenants.entry(tenant.name.clone()).or_default();
         let delivery = written.take_delivery();
+        let limits = self
+            .settings
+            .api
+            .as_ref()
+            .map(|api| api.tenant_limits(&written.limits));
+        let accounts = accounts::of_api(&tenant.accounts);
         let skipped = tenant
             .skipped
             .as_ref()
             .map(|skipped| skipped.destinations.clone());
         ApiTenant {
+            accounts: AccountHolder::new(&tenant.name, limits.unwrap_or_default(), accounts),
             kept: KeptParts::skipping(skipped.unwrap_or_default()),
             sources: validate::api_tenant(config, &self.settings, &mut problems),
             problems,
@@ -146,7 +164,8 @@ impl LoadedConfig {
     pub fn route_coverage(&self, config: &TenantConfig) -> RouteCoverage {
         let tenant = self.api_tenant(config);
         // The API shows a tenant of the file without some of its keys, so its errors mean nothing.
-        let sources = worker::routed(&tenant.sources, &self.problems.none());
+        let received = received(config);
+        let sources = worker::routed(&tenant.sources, &received, &self.problems.none());
         let sections = &self.settings.worker.sections;
         RouteCoverage {
             skips_by_default: sections.unmatched() == hookgate_schema::Unmatched::Skip,
@@ -156,7 +175,8 @@ impl LoadedConfig {
 
     /// Builds a tenant's destinations and routes, and adds their problems to its own.
     pub fn tenant_plan(&self, config: &TenantConfig, tenant: &mut ApiTenant) -> TenantPlan {
-        let sources = worker::routed(&tenant.sources, &tenant.problems);
+        let received = received(config);
+        let sources = worker::routed(&tenant.sources, &received, &tenant.problems);
         let delivery = take(&mut tenant.delivery);
         let urls = delivery.destinations.iter().filter_map(|(name, to)| {
             let at = KeyPath::new(&["tenants", &config.name, "destinations", name]);

@@ -273,6 +273,9 @@ pub(crate) struct Tenant {
     /// The tenant's sources, by name. Source names follow the same rules as tenant names. Each source is served at
     /// `/in/TENANT/SOURCE`.
     pub sources: BTreeMap<String, Box<Source>>,
+    /// The [accounts](../guides/accounts.md) whose events belong to this tenant, by their shared source, as in
+    /// `"platform/github" = ["4711"]`. The tenant's routes and history know that source as `platform_github`. Default: none.
+    pub accounts: BTreeMap<String, Vec<hookgate_schema::WrittenAccount>>,
     /// The tenant's own limits.
     pub limits: LimitsTable,
     /// The tenant's destinations, by name.
@@ -305,7 +308,7 @@ impl Shape for Config {
             | ["server", "acme" | "certificates"]
             | ["server", "certificates", _]
             | ["tenants", _, "sources", _, "client_certificate"]
-            | ["tenants", _, "sources" | "limits"]
+            | ["tenants", _, "sources" | "limits" | "accounts"]
             | ["tenants", _, "sources", _] => true,
             _ => tables::is_worker_table(keys),
         }

@@ -363,7 +363,15 @@ pub(super) fn identity(
         .filter_map(|name| options.get(name));
     let hidden = locations.flat_map(|locations| locations.split('|'));
     let hidden = hidden.filter_map(|location| location.strip_prefix("query:"));
-    let headers = manifest.content_headers.iter();
+    let account = crate::accounts::rule(source, manifest);
+    // Unless the provider's ids are known to tell them apart, equal bodies from two accounts would count as one event.
+    let account_headers = account
+        .iter()
+        .filter(|_| !manifest.every_delivery_has_id || manifest.id_per_attempt)
+        .flat_map(|rule| rule.locator.alternatives())
+        .filter_map(|at| at.strip_prefix("header:"));
+    let headers = manifest.content_headers.iter().map(String::as_str);
+    let headers = headers.chain(account_headers);
     let mut unsigned = manifest.unsigned(options);
     if let Some(key) = &source.ordering_key
         && !key.alternatives().all(|at| manifest.signs(options, at))
@@ -378,6 +386,7 @@ pub(super) fn identity(
         content_headers: headers.filter_map(|name| name.parse().ok()).collect(),
         hidden_parameters: hidden.map(str::to_owned).collect(),
         public_url_query: public_url.and_then(|url| Url::parse(url).query.map(str::to_owned)),
+        account,
     }
 }
 

@@ -108,6 +108,7 @@ fn remove_gateway(settings: &mut Settings) {
         api.admin_token = None;
     }
     settings.sources = Vec::new().into();
+    settings.accounts = Vec::new().into();
     settings.pins.clear();
     settings.certificates.clear();
     settings.acme = None;

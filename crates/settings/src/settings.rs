@@ -165,6 +165,8 @@ pub struct Settings {
     pub payloads: Option<PayloadLocation>,
     /// The sources of all tenants. Copies of the settings share them, because there may be tens of thousands.
     pub sources: Arc<Vec<SourceSettings>>,
+    /// The tenants that have accounts.
+    pub accounts: Arc<Vec<crate::accounts::AccountHolder>>,
 }
 
 /// The directory of the operator's own plugins and presets.
@@ -434,6 +436,8 @@ pub struct SourceSettings {
     pub sign_challenges: bool,
     /// The scope within which events stay in order.
     pub ordering: Ordering,
+    /// The location of an event's account, if the source is shared.
+    pub account: Option<crate::accounts::AccountSetting>,
     /// The location of the ordering key. If `None`, the plugin decides.
     pub ordering_key: Option<KeyLocator>,
     /// Whether the compressed or the decompressed body is signed. If `None`, the plugin decides.

@@ -72,7 +72,9 @@ impl LoadedConfig {
             source.quota = previous.quota(settings).unwrap_or(source.quota);
             sources.push(Arc::new(source));
         }
-        (sources.into_iter().collect(), self.located(problems))
+        let tenants: Tenants = sources.into_iter().collect();
+        let bindings = super::accounts::bindings(&self.settings.accounts, &tenants);
+        (tenants.with_file_bindings(bindings), self.located(problems))
     }
 
     /// Builds these sources, which need not be in the file.
@@ -151,6 +153,13 @@ fn prepare(
     let mut policy = policy::policy(source, &provider, &settings.timing);
     let mut problems = check_manifest(source, manifest, &policy, &path);
     problems.extend(payloads::apply(&mut policy, source, manifest, settings));
+    let mut options = with_defaults(manifest, source);
+    problems.extend(super::accounts::check(
+        source,
+        (manifest, &options),
+        policy.spills,
+        settings,
+    ));
     let secrets = secrets::read(source, manifest, environment, &path, &mut problems);
     problems.extend(policy::check(source, &policy, &provider, &settings.timing));
     let senders = source
@@ -165,7 +174,6 @@ fn prepare(
     if !errors.is_empty() {
         return (Err(unavailable(errors)), policy, problems);
     }
-    let mut options = with_defaults(manifest, source);
     options.extend(key_names(source, manifest, &options, environment));
     let digest = secrets.digest;
     let mut ready = ready(

@@ -85,6 +85,7 @@ pub(super) fn validate(mut config: Config, directory: &Path, problems: &mut Prob
         tenant_retentions: limits::retentions(config),
         max_message: config.queue.max_message.0,
         sources: sources::sources(config, directory, problems).into(),
+        accounts: super::accounts::of_file(config, problems).into(),
     };
     backends::store_ttl(config, &settings.timing, problems);
     problems.add_all(sizes::contradiction(config).into_iter().collect());

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hookgate_aws_backend::sqs::SeparateQueue;
+use hookgate_backend::delivery::Name;
 use hookgate_backend::queue::consume::{QueueId, QueuePolicy};
 use hookgate_history::HistorySettings;
 use hookgate_net::proxy::Proxy;
@@ -131,9 +132,12 @@ fn needs_type_option(registry: &Registry, plugin: &str) -> bool {
 /// and warnings about them would only be consequences.
 pub(super) fn routed<'a>(
     sources: &'a [SourceSettings],
+    received: &'a [ReceivedSource<'a>],
     problems: &Problems,
 ) -> Vec<RoutedSource<'a>> {
-    let sources = if problems.has_errors() { &[] } else { sources };
+    if problems.has_errors() {
+        return Vec::new();
+    }
     let registry = Registry::default();
     let mut known = HashMap::new();
     let routed = sources.iter().map(|source| RoutedSource {
@@ -147,7 +151,65 @@ pub(super) fn routed<'a>(
         keeps_signature: source.keep_signature,
         at: source.path(),
     });
-    routed.collect()
+    routed
+        .chain(received.iter().map(ReceivedSource::routed))
+        .collect()
+}
+
+/// A shared source as a tenant with accounts at it sees it.
+pub(super) struct ReceivedSource<'a> {
+    pub tenant: &'a str,
+    /// The source as `OWNER/SOURCE`.
+    pub path: String,
+    pub name: Name,
+    pub plugin: &'a str,
+}
+
+impl<'a> ReceivedSource<'a> {
+    /// Returns `None` for the source's owner, which knows it by its own name.
+    pub(super) fn new(tenant: &'a str, path: String, plugin: &'a str) -> Option<Self> {
+        let is_owner = path.split('/').next() == Some(tenant);
+        Some(Self {
+            name: crate::accounts::shared_name(&path).filter(|_| !is_owner)?,
+            tenant,
+            path,
+            plugin,
+        })
+    }
+
+    pub(super) fn routed(&self) -> RoutedSource<'_> {
+        RoutedSource {
+            tenant: self.tenant,
+            name: self.name.as_str(),
+            plugin: self.plugin,
+            has_types: true,
+            keeps_signature: false,
+            at: KeyPath::new(&["tenants", self.tenant, "accounts", &self.path]),
+        }
+    }
+}
+
+/// Returns the shared sources of the file at which its tenants have accounts.
+fn received(settings: &Settings) -> Vec<ReceivedSource<'_>> {
+    let shared = settings
+        .sources
+        .iter()
+        .filter(|source| source.account.is_some());
+    let shared: HashMap<_, _> = shared
+        .map(|source| (Name::shared(&source.tenant, &source.name), source))
+        .collect();
+    let mut received = Vec::new();
+    for holder in settings.accounts.iter() {
+        for source in holder.accounts.keys().filter_map(|name| shared.get(name)) {
+            let path = format!("{}/{}", source.tenant, source.name);
+            received.extend(ReceivedSource::new(
+                holder.tenant.as_str(),
+                path,
+                &source.plugin,
+            ));
+        }
+    }
+    received
 }
 
 /// Warns of each source that has `search` although there is no history.
@@ -170,7 +232,8 @@ pub(super) fn unsearchable(
 /// Adds the problems of the worker's sections that can be found without secrets.
 pub(super) fn validate(settings: &Settings, problems: &mut Problems) {
     let sections = &settings.worker.sections;
-    let sources = routed(&settings.sources, problems);
+    let received = received(settings);
+    let sources = routed(&settings.sources, &received, problems);
     let mut found = problems.none();
     found.add_all(sections.validate(&sources));
     // A queue whose database is not defined has been reported, and is replaced by one in memory.

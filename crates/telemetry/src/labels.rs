@@ -150,6 +150,13 @@ pub(super) struct SourceStepLabels {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
+pub(super) struct AccountLabels {
+    pub tenant: String,
+    pub source: String,
+    pub account: &'static str,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
 pub(super) struct LimitLabels {
     pub tenant: String,
     pub limit: &'static str,

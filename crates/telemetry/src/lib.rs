@@ -63,6 +63,7 @@ pub struct Telemetry {
     refresh_problems: Gauge,
     slow_responses: Counter,
     same_id: Family<SourceLabels, Counter>,
+    account_events: Family<labels::AccountLabels, Counter>,
     unclaimed: Family<SourceLabels, Counter>,
     redelivered: Family<SourceLabels, Counter>,
     unstable_ids: Family<SourceLabels, Counter>,
@@ -118,17 +119,17 @@ impl Telemetry {
 
     /// Counts an event that was sent to the queue without a claim.
     pub fn unclaimed(&self, source: &SourceMetrics) {
-        self.increment(source, &self.unclaimed, source.labels());
+        self.increment(&source.tenant, &self.unclaimed, source.labels());
     }
 
     /// Counts a known event that was sent to the queue again because its redelivery was requested.
     pub fn redelivered(&self, source: &SourceMetrics) {
-        self.increment(source, &self.redelivered, source.labels());
+        self.increment(&source.tenant, &self.redelivered, source.labels());
     }
 
     /// Counts an event whose body recently arrived with a different id.
     pub fn unstable_id(&self, source: &SourceMetrics) {
-        self.increment(source, &self.unstable_ids, source.labels());
+        self.increment(&source.tenant, &self.unstable_ids, source.labels());
     }
 
     /// Returns the numbers of visible and in-flight messages that were last recorded, if any were.
@@ -238,13 +239,26 @@ impl Telemetry {
             source: source.source.clone(),
             reason,
         };
-        self.increment(source, &self.rejected, labels);
+        self.increment(&source.tenant, &self.rejected, labels);
     }
 
     /// Counts a new event that was rejected at a limit.
-    pub fn limited(&self, source: &SourceMetrics, limit: &'static str) {
-        let tenant = source.tenant.clone();
-        self.increment(source, &self.limited, labels::LimitLabels { tenant, limit });
+    pub fn limited(&self, tenant: &str, limit: &'static str) {
+        let labels = labels::LimitLabels {
+            tenant: tenant.to_owned(),
+            limit,
+        };
+        self.increment(tenant, &self.limited, labels);
+    }
+
+    /// Counts an accepted event of a shared source. `account` is `bound`, `unbound` or `none`.
+    pub fn account_event(&self, source: &SourceMetrics, account: &'static str) {
+        let labels = labels::AccountLabels {
+            tenant: source.tenant.clone(),
+            source: source.source.clone(),
+            account,
+        };
+        self.increment(&source.tenant, &self.account_events, labels);
     }
 
     /// Records the number of tenants whose backlog is full, and whether the counts are too old to be used.
@@ -321,12 +335,12 @@ impl Telemetry {
             secret: secret.to_owned(),
             place: index as u64,
         };
-        self.increment(source, &self.keys, labels);
+        self.increment(&source.tenant, &self.keys, labels);
     }
 
     /// Counts an event whose id was seen before with different content.
     pub fn same_id(&self, source: &SourceMetrics) {
-        self.increment(source, &self.same_id, source.labels());
+        self.increment(&source.tenant, &self.same_id, source.labels());
     }
 
     /// Records the age of a signature in milliseconds. The age is negative if the timestamp is in the future.

@@ -42,6 +42,7 @@ impl Default for Telemetry {
             refresh_problems: Gauge::default(),
             slow_responses: Counter::default(),
             same_id: Family::default(),
+            account_events: Family::default(),
             unclaimed: Family::default(),
             redelivered: Family::default(),
             unstable_ids: Family::default(),
@@ -177,6 +178,11 @@ impl Telemetry {
             "same_id_other_body",
             "Events whose id was seen before with different content",
             self.same_id.clone(),
+        );
+        to.register(
+            "account_events",
+            "Accepted events of shared sources, by whether their account is `bound`, `unbound` or `none`",
+            self.account_events.clone(),
         );
         to.register_with_unit(
             "signed_age",

@@ -22,13 +22,9 @@ impl Telemetry {
         self.series.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Increments a counter that belongs to a source's tenant.
-    pub(super) fn increment<L>(
-        &self,
-        source: &SourceMetrics,
-        family: &Family<L, Counter>,
-        labels: L,
-    ) where
+    /// Increments a counter that belongs to a tenant.
+    pub(super) fn increment<L>(&self, tenant: &str, family: &Family<L, Counter>, labels: L)
+    where
         L: Clone + Eq + Hash + Send + Sync + 'static,
     {
         let before = family.get_or_create(&labels).inc();
@@ -36,7 +32,7 @@ impl Telemetry {
             let family = family.clone();
             let removal = Box::new(move || _ = family.remove(&labels));
             self.series()
-                .entry(source.tenant.clone())
+                .entry(tenant.to_owned())
                 .or_default()
                 .removals
                 .push(removal);

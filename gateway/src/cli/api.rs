@@ -1,5 +1,7 @@
-//! `hookgate tenants`, `sources`, `routes` and `tokens`, and the parts of `destinations` that call the management API.
+//! `hookgate tenants`, `sources`, `routes`, `accounts` and `tokens`, and the parts of `destinations` that call the
+//! management API.
 
+pub(super) mod accounts;
 mod client;
 pub(super) mod destinations;
 pub(super) mod objects;

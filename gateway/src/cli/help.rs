@@ -191,6 +191,20 @@ Exit codes:
   1   the event would be parked or rejected, or cannot be read
   78  configuration error";
 
+pub(super) const ACCOUNTS: &str = "\
+Examples:
+  hookgate accounts unbound
+  hookgate accounts bind acme platform/github 4711
+  hookgate accounts replay acme platform/github 4711 --dry-run
+  hookgate accounts list acme
+  hookgate accounts unbind acme platform/github 4711
+
+Exit codes:
+  0   success
+  1   the API cannot be reached, or it rejected the request
+  2   usage error, such as a name with a dot or a space
+  78  configuration error";
+
 pub(super) const TOKENS: &str = "\
 Examples:
   hookgate tokens list

@@ -7,7 +7,7 @@ mod access;
 mod arguments;
 mod erase;
 mod export;
-mod filter;
+pub(super) mod filter;
 mod progress;
 mod remote;
 mod replay;

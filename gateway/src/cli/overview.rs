@@ -28,6 +28,7 @@ Manage tenants:
   sources       List, create, change or delete a tenant's sources
   destinations  List, create, test, pause or resume destinations
   routes        List, create, change or test routes
+  accounts      Bind the accounts of a shared source to tenants
   tokens        List, create or revoke the tokens of the management API
 
 Develop:

@@ -2,8 +2,11 @@
 //!
 //! These functions block.
 
-use hookgate_control::{ControlSettings, ControlStore, TenantConfig};
+use hookgate_control::{ControlSettings, ControlStore, TenantConfig, account_key};
+use hookgate_ingest::tenants::Source;
+use hookgate_message::Name;
 use hookgate_settings::LoadedConfig;
+use hookgate_settings::accounts::AccountHolder;
 use hookgate_settings::aws_environment::AwsEnvironment;
 use hookgate_settings::settings::SourceSettings;
 
@@ -61,4 +64,31 @@ pub(super) fn all_sources(loaded: &LoadedConfig) -> Result<Vec<SourceSettings>> 
         }
     }
     Ok(sources)
+}
+
+/// Returns the tenant, of the file or of the API, to which an account of a source is bound.
+pub(super) fn holder_of(
+    loaded: &LoadedConfig,
+    source: &Source,
+    account: &str,
+) -> Result<Option<AccountHolder>> {
+    let shared = Name::shared(&source.tenant, &source.name);
+    let has_account = |holder: &&AccountHolder| {
+        holder
+            .accounts
+            .get(&shared)
+            .is_some_and(|all| all.contains(account))
+    };
+    if let Some(holder) = loaded.settings.accounts.iter().find(has_account) {
+        return Ok(Some(holder.clone()));
+    }
+    let Some(StoredTenants { store, control }) = StoredTenants::open(loaded)? else {
+        return Ok(None);
+    };
+    let key = account_key(&format!("{}/{}", source.tenant, source.name), account);
+    let Some(tenant) = store.tenant_of_account(&key)? else {
+        return Ok(None);
+    };
+    let config = store.tenant_config(&tenant, &control.keys)?;
+    Ok(config.and_then(|config| loaded.api_tenant(&config).accounts))
 }

@@ -26,6 +26,7 @@
 //! | `isolation`, `drain` | measure the effect of an outage on another tenant, and a large backlog (see [`isolation`]) |
 //! | `history-ingest`, `history-search` | measure the cost of recording, and searches in a large history (see [`history`]) |
 //! | `large` | measures small events beside bursts of large ones, and the spill (see [`large`]) |
+//! | `accounts` | measures a shared source with 100,000 accounts (see [`accounts`]) |
 //! | `control` | measures a change to one tenant among many (see [`control`]) |
 //! | `console` | measures the pages of the console with many tenants and events (see [`console`]) |
 //! | `poison`, `parked` | measure the handling of failing events (see [`parking`]) |
@@ -40,6 +41,7 @@
     reason = "every benchmark prints its progress and results"
 )]
 
+mod accounts;
 mod api;
 mod console;
 mod control;
@@ -90,7 +92,7 @@ static ALLOCATOR: MiMalloc = MiMalloc;
 const USAGE: &str = "ladder end-to-end HOOKGATE QHOOK ROUNDS OUTPUT.json, ladder relay ADDRESS, \
     ladder compare HOOKGATE HOOKGATE [ROUNDS], ladder sustained HOOKGATE SECONDS [postgres], ladder endless-template HOOKGATE, \
     ladder postgres-queue HOOKGATE QHOOK ROUNDS, ladder postgres-depth MESSAGES, \
-    ladder noisy-tenant HOOKGATE SECONDS, \
+    ladder noisy-tenant HOOKGATE SECONDS, ladder accounts HOOKGATE ROUNDS, \
     ladder idle HOOKGATE, ladder connections HOOKGATE COUNT, ladder tenants HOOKGATE COUNT [all-metrics], \
     ladder fill HOOKGATE MESSAGES [with-claims], \
     ladder serve 1|2|3, ladder sandbox, ladder sign LENGTH COUNT, \
@@ -166,6 +168,7 @@ fn measure(arguments: &[&str]) -> queue::Result<()> {
         ["noisy-tenant", gateway, seconds] => {
             end_to_end::noisy_tenant::measure(gateway, number(seconds))
         }
+        ["accounts", gateway, rounds] => accounts::measure(gateway, number(rounds)),
         ["idle", gateway] => footprint::idle(gateway),
         ["connections", gateway, count] => footprint::connections(gateway, number(count)),
         ["tenants", gateway, count] => {

@@ -8,7 +8,7 @@ use std::process::{Output, Stdio};
 use hookgate_tests::assert::assert_contains;
 use hookgate_tests::gateway::{self, Gateway};
 use hookgate_tests::poll::{DEADLINE, until};
-use hookgate_tests::provider::Connection;
+use hookgate_tests::provider::{Connection, Signed};
 use hookgate_tests::site::Site;
 use hookgate_tests::worker::{Destination, Worker};
 use tokio::process::Command;
@@ -18,6 +18,7 @@ use crate::setup::{self, blocks, port};
 const README: &str = include_str!("../../../README.md");
 const GETTING_STARTED: &str = include_str!("../../../docs/guides/getting-started.md");
 const MANAGEMENT_API: &str = include_str!("../../../docs/guides/management-api.md");
+const ACCOUNTS: &str = include_str!("../../../docs/guides/accounts.md");
 const UPGRADING: &str = include_str!("../../../docs/operations/upgrading.md");
 const MAKEFILE: &str = include_str!("../../../Makefile");
 
@@ -342,6 +343,96 @@ async fn the_onboarding_guide_brings_an_event_of_a_new_tenant_to_the_application
         .await
         .expect("bash runs");
     assert!(output.status.success(), "{output:?}");
+    shell.stop().await;
+}
+
+/// Opens a portal link as a browser would, and returns the portal's list of events.
+async fn portal_events(api: SocketAddr, tenant: &str, link: &str) -> String {
+    let link: serde_json::Value = serde_json::from_str(link).expect("a link");
+    let (_, ticket) = link["url"]
+        .as_str()
+        .and_then(|url| url.split_once('#'))
+        .expect("a ticket");
+    let origin = format!("http://{api}");
+    let headers = [
+        ("origin", &*origin),
+        ("content-type", "application/x-www-form-urlencoded"),
+    ];
+    let mut open = Signed::post("", &headers, ticket.to_owned());
+    open.target = format!("/console/tenants/{tenant}/portal");
+    let opened = Connection::to(api).send(&open).await;
+    let cookie = opened.headers["set-cookie"].to_str().expect("a session");
+    let mut list = Signed::get(
+        "",
+        &[("cookie", cookie.split(';').next().unwrap_or_default())],
+    );
+    list.target = format!("/console/tenants/{tenant}/events");
+    String::from_utf8_lossy(&Connection::to(api).send(&list).await.body).into()
+}
+
+#[tokio::test]
+async fn the_guide_to_shared_sources_ends_with_two_customers_in_separate_portals() {
+    let guide = section(ACCOUNTS, "From nothing to two customers");
+    let mut shell = Shell::new().await;
+    let mut links = Vec::new();
+    for line in commands(guide) {
+        if line.starts_with("hookgate init") {
+            shell.follow(&[line]).await;
+            let added = blocks(guide, "toml")[0];
+            let header = added.lines().next().expect("the source's header");
+            let config = shell.site.read("hookgate.toml").replace(header, added);
+            shell.site.write("hookgate.toml", config);
+        } else if line.ends_with(" &") {
+            shell.follow(&[line]).await;
+        } else if line.ends_with(" unbound") {
+            until("the account is listed", async || {
+                shell.run(line).await.contains("4711")
+            })
+            .await;
+        } else if line.starts_with("curl") {
+            let api = shell
+                .gateway
+                .as_ref()
+                .and_then(|gateway| gateway.api)
+                .expect("the API");
+            let line = line.replace("127.0.0.1:8082", &api.to_string()) + " --noproxy '*'";
+            links.push((api, shell.run(&line).await));
+        } else {
+            shell.run(line).await;
+        }
+    }
+    shell.application.until_calls(3).await;
+    let mut sources = shell.application.called();
+    sources
+        .iter_mut()
+        .for_each(|event| event.truncate(event.find(' ').unwrap_or(0)));
+    sources.sort();
+    assert_eq!(
+        sources,
+        [
+            "/acme/platform_github",
+            "/globex/platform_github",
+            "/platform/github"
+        ]
+    );
+    assert_contains(
+        &shell.run("hookgate accounts unbound").await,
+        "0 unbound accounts",
+    );
+    until("the last event is in the history", async || {
+        shell
+            .run("hookgate history search --tenant globex")
+            .await
+            .contains("4712")
+    })
+    .await;
+    for ((api, link), (tenant, own, other)) in links
+        .iter()
+        .zip([("acme", ">4711<", ">4712<"), ("globex", ">4712<", ">4711<")])
+    {
+        let page = portal_events(*api, tenant, link).await;
+        assert!(page.contains(own) && !page.contains(other), "{page}");
+    }
     shell.stop().await;
 }
 

@@ -128,10 +128,23 @@ impl EventKey {
 
     /// Returns the event's message group id for the source's ordering mode.
     pub fn group_id(&self, ordering: Ordering, ordering_key: Option<&str>) -> String {
-        let tenant = &self.tenant;
-        let source = &self.source;
+        self.group_id_at((&self.tenant, &self.source), ordering, ordering_key)
+    }
+
+    /// Like [`Self::group_id`], at the tenant and the source that receive the event.
+    pub fn group_id_at(
+        &self,
+        (tenant, source): (&Name, &Name),
+        ordering: Ordering,
+        ordering_key: Option<&str>,
+    ) -> String {
         let value = match (ordering, ordering_key) {
-            (Ordering::Source, _) => return format!("{tenant}.{source}"),
+            (Ordering::Source, _) => {
+                // Only the name of a shared source can be too long.
+                return Some(format!("{tenant}.{source}"))
+                    .filter(|id| id.len() <= MAX_BROKER_ID)
+                    .unwrap_or_else(|| hashed_id(tenant, source, "source", "", 0));
+            }
             (Ordering::Key, Some(key)) => key,
             (Ordering::Key | Ordering::None, _) => &self.text,
         };

@@ -7,7 +7,7 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use hookgate_message::{
     CONTEXT_VERSION, Context, Encoding, HEADERS_CUT, MAX_ATTRIBUTES, METADATA_ONLY, Message,
-    NONCHARACTERS, POSSIBLE_DUPLICATE, Plugin, SAME_CONTENT, SAME_ID, SPILLED, attribute,
+    NONCHARACTERS, Name, POSSIBLE_DUPLICATE, Plugin, SAME_CONTENT, SAME_ID, SPILLED, attribute,
     is_queue_text,
 };
 use hookgate_trace::Trace;
@@ -29,6 +29,9 @@ const MIN_HEADER_BYTES: usize = 1024;
 /// The header by which workers detect loops.
 static VIA: HeaderName = HeaderName::from_static(hookgate_message::header::VIA);
 
+/// The header that only the gateway may set.
+static ACCOUNT: HeaderName = HeaderName::from_static(hookgate_message::header::ACCOUNT);
+
 /// No worker sends a longer value of [`VIA`].
 const MAX_VIA: usize = 128;
 
@@ -41,6 +44,10 @@ pub struct Envelope<'a> {
     pub event: &'a Event,
     /// The event's key.
     pub key: &'a EventKey,
+    /// The tenant and the source that receive the event. The default is those of its key.
+    pub recipient: Option<(&'a Name, &'a Name)>,
+    /// The provider's account that the event belongs to.
+    pub account: Option<&'a str>,
     /// The message group id from the event's claim.
     pub group_id: &'a str,
     /// The plugin's name, which is also the provider's name.
@@ -100,19 +107,16 @@ impl Envelope<'_> {
     pub fn message(&self) -> Message {
         let (body, encoding) = Encoding::encode(redact::body(&self.delivery.body, self.tokens));
         let event = self.event;
+        let (tenant, source) = self
+            .recipient
+            .unwrap_or((self.key.tenant(), self.key.source()));
         let mut attributes = Vec::with_capacity(MAX_ATTRIBUTES);
         attributes.extend([
             (attribute::SPECVERSION.into(), "1.0".to_owned()),
             (attribute::ID.into(), self.key.public_id().to_owned()),
             (
                 attribute::SOURCE.into(),
-                [
-                    "/",
-                    self.key.tenant().as_str(),
-                    "/",
-                    self.key.source().as_str(),
-                ]
-                .concat(),
+                ["/", tenant.as_str(), "/", source.as_str()].concat(),
             ),
             (attribute::TYPE.into(), self.event_type()),
             (
@@ -308,6 +312,9 @@ impl Envelope<'_> {
     fn write_headers(&self, json: &mut Vec<u8>, mut limit: usize) -> bool {
         let headers = &self.delivery.headers;
         let start = json.len();
+        if let Some(account) = self.account {
+            write_json(json, &(ACCOUNT.as_str(), account));
+        }
         let write = |json: &mut Vec<u8>, name: &HeaderName, value| {
             if json.len() > start {
                 json.push(b',');
@@ -319,7 +326,7 @@ impl Envelope<'_> {
                 .iter()
                 .filter(|(_, value)| !redact::holds_token(value, self.tokens))
         };
-        // This header comes first, because a loop would never end if it were omitted.
+        // This header precedes the others, because a loop would never end if it were omitted.
         let via = headers
             .get(&VIA)
             .filter(|value| value.len() <= MAX_VIA && !redact::holds_token(value, self.tokens));
@@ -346,6 +353,7 @@ impl Envelope<'_> {
                 || redact::is_withheld(name)
                 || hop_by_hop.contains(name)
                 || (via.is_some() && *name == VIA)
+                || *name == ACCOUNT
                 || self.is_kept(name)
             {
                 continue;

@@ -13,11 +13,10 @@ pub fn parse_event(text: &str) -> Option<EventKey> {
     let tenant = parts.next()?;
     let source = parts.next()?;
     let id = parts.next()?;
-    Some(EventKey::new(
-        Name::new(tenant)?,
-        Name::new(source)?,
-        identity_of(id)?,
-    ))
+    let tenant = Name::new(tenant)?;
+    // The claims of a shared source are its owner's.
+    let (tenant, source) = Name::split_shared(source).or(Some(tenant).zip(Name::new(source)))?;
+    Some(EventKey::new(tenant, source, identity_of(id)?))
 }
 
 /// Converts `TENANT/SOURCE/ID` to a claim key. A claim key is returned unchanged. Returns `None` for any other text,

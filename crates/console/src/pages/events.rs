@@ -15,12 +15,13 @@ use crate::view::layout::{Page, Reply};
 use crate::visit::{Visit, segment, with_query};
 
 /// The fields of a search, which have the names of the API's parameters.
-pub(super) const FILTER: [&str; 9] = [
+pub(super) const FILTER: [&str; 10] = [
     "id",
     "source",
     "type",
     "state",
     "key",
+    "account",
     "destination",
     "field",
     "since",
@@ -62,6 +63,7 @@ fn form(visit: &Visit) -> Markup {
                 summary { "More filters" }
                 div.filters {
                     (field(visit, "key", "Ordering key", ""))
+                    (field(visit, "account", "Account", ""))
                     (field(visit, "destination", "Destination", ""))
                     (field(visit, "text", "Text in the body", ""))
                     (field(visit, "field", "JSON field", "/customer=cus_123"))

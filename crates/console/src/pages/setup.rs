@@ -44,7 +44,8 @@ pub(super) async fn after_destination(visit: &Visit) -> Option<Markup> {
     })
 }
 
-/// Returns the list of steps, until the tenant has a source.
+/// Returns the list of steps, until the tenant has a source. An account takes the place of a source, but an admin may bind
+/// it before the other steps.
 pub(super) async fn steps(visit: &Visit) -> Option<Markup> {
     if visit.tenant.is_none() || has_any(visit, "source").await? || !visit.can_edit().await {
         return None;
@@ -52,8 +53,11 @@ pub(super) async fn steps(visit: &Visit) -> Option<Markup> {
     let done = [
         has_any(visit, "destination").await?,
         has_any(visit, "route").await?,
-        false,
+        has_any(visit, "account").await?,
     ];
+    if done == [true; 3] {
+        return None;
+    }
     Some(html! {
         section.card.steps {
             h2 { "Get started" }

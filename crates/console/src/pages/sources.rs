@@ -6,7 +6,7 @@ use hookgate_control::{Health, LatestResults};
 use hookgate_schema::SourceSettings;
 use maud::{Markup, html};
 
-use super::setup;
+use super::{accounts, setup};
 use crate::client::Result;
 use crate::model::{List, TenantObject};
 use crate::view::components::{badge, empty, table};
@@ -42,10 +42,13 @@ fn row(visit: &Visit, source: &TenantObject<SourceSettings>, health: Option<&Hea
 pub(crate) async fn list(visit: Arc<Visit>) -> Result<Reply> {
     let sources: List<TenantObject<SourceSettings>> = visit.get("/sources").await?;
     let health: Result<Health> = visit.get("/health").await;
+    let shared = accounts::shared_sources(&visit).await?;
     let body = html! {
         @if let Err(problem) = &health { (problem) }
         div.card.flush {
-            @if sources.items.is_empty() {
+            @if sources.items.is_empty() && shared.is_some() {
+                (empty("There are no sources of your own", "The shared sources below need no setup."))
+            } @else if sources.items.is_empty() {
                 (empty("There are no sources yet", "A source is the URL that a provider sends to. Add one for each provider account."))
             } @else {
                 (table(&["Name", "Health", "Provider", "URL for the provider", "Last accepted"], html! {
@@ -53,6 +56,7 @@ pub(crate) async fn list(visit: Arc<Visit>) -> Result<Reply> {
                 }))
             }
         }
+        @if let Some(shared) = shared { (shared) }
     };
     let add = setup::add_button(&visit, "source", visit.can_edit().await);
     Page::new("Sources", body).with_actions(add).into()

@@ -21,11 +21,12 @@ enum Shown {
 }
 
 /// The path and the label of each section.
-const SECTIONS: [(&str, &str, Shown); 15] = [
+const SECTIONS: [(&str, &str, Shown); 16] = [
     ("", "Overview", Shown::Always),
     ("events", "Events", Shown::Always),
     ("rejections", "Rejections", Shown::Always),
     ("sources", "Sources", Shown::ForOneTenant),
+    ("accounts", "Accounts", Shown::ToOperators),
     ("destinations", "Destinations", Shown::Always),
     ("routes", "Routes", Shown::ForOneTenant),
     ("parked", "Parked keys", Shown::Always),

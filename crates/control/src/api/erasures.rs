@@ -63,8 +63,11 @@ async fn erase_events(
         all: is_all,
     } = erasure;
     check_terms([("id", &id)])?;
-    for (field, name) in [("tenant", Some(&tenant)), ("source", source.as_ref())] {
-        if name.is_some_and(|name| Name::new(name).is_none()) {
+    for (field, name) in [
+        ("tenant", Some(Name::new(&tenant))),
+        ("source", source.as_deref().map(Name::of_source)),
+    ] {
+        if name == Some(None) {
             return Err(ApiError::invalid(
                 field,
                 "a name consists of lower-case letters, digits and hyphens",

@@ -288,6 +288,7 @@ impl Replica {
                 updated_at: row.updated_at,
                 reserved_until: row.reserved_until,
                 is_finished: row.state == TenantState::Deleted,
+                former: Arc::new(serde_json::from_slice(&row.document).unwrap_or_default()),
             };
             (name.to_owned(), deletion)
         }));

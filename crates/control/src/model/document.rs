@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet, HashSet};
 use hookgate_config::secret::SecretRef;
 use hookgate_schema::api::{ApiValue as _, Secret, SecretReference};
 use hookgate_schema::{
-    DestinationSettings, Limits, QueueAssignment, RouteSettings, SourceSettings, Unmatched,
-    parse_display_name,
+    BoundAccounts, DestinationSettings, Limits, QueueAssignment, RouteSettings, SourceSettings,
+    Unmatched, WrittenAccount, parse_display_name,
 };
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -29,6 +29,9 @@ pub struct TenantDocument {
     /// Omitted likewise.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) queue: Option<QueueAssignment>,
+    /// Omitted likewise.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) accounts: BoundAccounts,
     pub(crate) secrets: SecretValues,
     /// Only for a tenant of the file. The store keeps display names outside the document.
     #[serde(skip)]
@@ -57,6 +60,10 @@ pub struct TenantConfig {
     pub secrets: Vec<Zeroizing<String>>,
     /// `None` if the configuration is complete.
     pub skipped: Option<SkippedObjects>,
+    /// The tenant's accounts. They may be many, so they are not in `text`.
+    pub accounts: BoundAccounts,
+    /// The plugins of the accounts' sources, by `OWNER/SOURCE`. They are set only when the routes are to be checked.
+    pub shared_plugins: BTreeMap<String, String>,
 }
 
 impl TenantConfig {
@@ -106,6 +113,7 @@ impl TenantDocument {
                 .get("unmatched")
                 .and_then(|value| value.clone().try_into().ok()),
             queue: None,
+            accounts: tenant.get("accounts").map(accounts_in).unwrap_or_default(),
             secrets: SecretValues::default(),
             display_name: tenant
                 .get("display_name")
@@ -154,6 +162,22 @@ impl TenantDocument {
             }
             url.truncate(url.find('?').unwrap_or(url.len()));
         }
+    }
+
+    /// Returns whether an account of the source `OWNER/SOURCE` is bound to this tenant.
+    pub fn has_account(&self, source: &str, account: &str) -> bool {
+        self.accounts
+            .get(source)
+            .is_some_and(|accounts| accounts.contains(account))
+    }
+
+    /// Returns each account with its source, in order.
+    pub fn all_accounts(&self) -> impl Iterator<Item = (&str, &str)> {
+        self.accounts.iter().flat_map(|(source, accounts)| {
+            accounts
+                .iter()
+                .map(move |account| (source.as_str(), account.as_str()))
+        })
     }
 
     /// Returns the plugin of each source.
@@ -241,8 +265,26 @@ impl TenantDocument {
                 .unwrap_or_default(),
             secrets,
             skipped: None,
+            accounts: std::mem::take(&mut copy.accounts),
+            shared_plugins: BTreeMap::new(),
         }
     }
+}
+
+/// Converts a tenant's `accounts` in the file.
+fn accounts_in(table: &toml::Value) -> BoundAccounts {
+    let written: BTreeMap<String, Vec<WrittenAccount>> =
+        table.clone().try_into().unwrap_or_default();
+    let mut accounts = BoundAccounts::new();
+    for (source, ids) in written {
+        for id in ids.iter().flat_map(WrittenAccount::parse) {
+            accounts
+                .entry(source.trim().to_owned())
+                .or_default()
+                .insert(id);
+        }
+    }
+    accounts
 }
 
 /// Converts the keys of a table that `T` has. Options and fractions become strings.

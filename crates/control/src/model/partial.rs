@@ -47,6 +47,7 @@ impl TenantDocument {
             routes: self.routes.clone(),
             unmatched: self.unmatched,
             queue: self.queue.clone(),
+            accounts: self.accounts.clone(),
             secrets: self.secrets.clone(),
             display_name: None,
         }

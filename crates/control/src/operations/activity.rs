@@ -147,7 +147,9 @@ impl Control {
         let mut sources = store.health(scope.only(), Endpoint::Source)?;
         let mut destinations = store.health(scope.only(), Endpoint::Destination)?;
         let listed = scope.listed_destinations();
-        sources.retain(|source| scope.has_source(&source.name));
+        sources.retain(|source| {
+            scope.has_source(&source.name) || scope.has_shared_source(&source.name)
+        });
         destinations.retain(|destination| listed.contains(&destination.name));
         if scope.only().is_none() {
             let since = self.clock.wall_ms().saturating_sub(RECENT);

@@ -8,6 +8,7 @@ use hookgate_config::units::{Moment, Period};
 use hookgate_history::{self as history, EventSummary, Filter, HistoryStore, Order, State};
 use hookgate_message::Message;
 use hookgate_schema::api::Timestamp;
+use hookgate_schema::parse_account;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use utoipa::ToSchema;
@@ -73,6 +74,9 @@ pub struct EventFilter {
     id: Option<String>,
     /// The ordering key, or the message group.
     key: Option<String>,
+    /// The provider's account, at a shared source.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    account: Option<String>,
     /// The state at `destination`, or at any destination.
     state: Option<EventState>,
     /// A destination that has attempted or stored the event.
@@ -125,12 +129,19 @@ impl EventFilter {
             ("type", &self.kind),
             ("id", &self.id),
             ("key", &self.key),
+            ("account", &self.account),
             ("destination", &self.destination),
             ("field", &self.field),
         ])?;
         let destination = self
             .destination
             .map(|name| scope.named_destination("destination", &name));
+        let mut fields = self.field.as_deref().map_or(Ok(Vec::new()), parse_fields)?;
+        if let Some(account) = self.account {
+            let account = parse_account(account)
+                .map_err(|error| ApiError::invalid("account", error.to_string()))?;
+            fields.push((history::ACCOUNT_FIELD.into(), account));
+        }
         Ok(Filter {
             tenant: scope.selected_tenant(self.tenant)?,
             source: self.source,
@@ -142,12 +153,7 @@ impl EventFilter {
             destination: destination.transpose()?,
             since,
             until,
-            fields: self
-                .field
-                .as_deref()
-                .map(parse_fields)
-                .transpose()?
-                .unwrap_or_default(),
+            fields,
         })
     }
 }
@@ -183,7 +189,11 @@ impl From<Filter> for EventFilter {
             destination: filter.destination,
             since: filter.since.map(Timestamp).map(SearchTime::Stored),
             until: filter.until.map(Timestamp).map(SearchTime::Stored),
+            account: (filter.fields.iter())
+                .find(|(name, _)| name == history::ACCOUNT_FIELD)
+                .map(|(_, account)| account.clone()),
             field: (filter.fields.iter())
+                .filter(|(pointer, _)| pointer.starts_with('/'))
                 .map(|(pointer, value)| format!("{pointer}={value}"))
                 .reduce(|all, next| format!("{all}\n{next}")),
             q: None,

@@ -16,7 +16,7 @@ use crate::problem::{ApiError, ApiResult, Finding};
 use crate::time::JobRate;
 
 /// The default rate, which is also the maximum for a tenant token.
-const RATE: u32 = 100;
+pub(super) const RATE: u32 = 100;
 
 /// The maximum number of unfinished jobs that a tenant's tokens may have created.
 const MAX_UNFINISHED: usize = 3;

@@ -47,9 +47,9 @@ fn settings_of(document: &TenantDocument) -> RoutingSettings {
 
 impl Control {
     pub(super) fn routing_of(&self, tenant: &str, document: &TenantDocument) -> TenantRouting {
-        let coverage = self
-            .host
-            .route_coverage(&document.outline(|_| false).to_config(tenant));
+        let coverage = self.host.route_coverage(
+            &self.with_shared_plugins(document.outline(|_| false).to_config(tenant)),
+        );
         let default = if coverage.skips_by_default {
             Unmatched::Skip
         } else {

@@ -91,6 +91,11 @@ impl TenantScope {
         self.document.sources.contains_key(name)
     }
 
+    /// Returns whether the tenant has accounts at the shared source with this name.
+    pub fn has_shared_source(&self, name: &str) -> bool {
+        self.document.accounts.contains_key(&name.replace('_', "/"))
+    }
+
     /// Returns whether the token could replace the secrets of one of the tenant's sources, or is not a tenant token.
     pub fn may_change_source(&self, name: &str) -> bool {
         let is_own = |source| check_for_tenant(source, &self.document).is_ok();

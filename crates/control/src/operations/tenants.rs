@@ -20,6 +20,7 @@ use crate::model::changed_fields;
 use crate::model::document::TenantDocument;
 use crate::model::state::TenantState;
 use crate::problem::{ApiError, ApiResult, Finding};
+use crate::store::accounts::{AccountChanges, FormerAccounts};
 use crate::store::audit::AuditRecord;
 use crate::store::tenants::{INHERIT, TenantRow};
 
@@ -283,6 +284,7 @@ impl Control {
             let Edit { mut outcome, audit, checked } = change(&mut document)?;
             document.prune_secrets(audit.at.0);
             row.updated_at = audit.at.0;
+            row.account_changes = AccountChanges::between(&before, &document);
             row.encrypt(&self.host.settings().keys, &document)?;
             if row.document.len() > MAX_DOCUMENT.max(size) {
                 return Err(ApiError::conflict("the tenant's settings and secrets would exceed 1 MiB\nhint: delete an object first"));
@@ -309,11 +311,8 @@ impl Control {
         let prefix = [KeyPath::new(&["tenants", name]).keys(), checked.keys()].concat();
         let mut errors = Vec::new();
         let mut warnings = Vec::new();
-        for mut problem in self
-            .host
-            .validate(&document.config_for_check(name, checked))
-            .problems
-        {
+        let config = self.with_shared_plugins(document.config_for_check(name, checked));
+        for mut problem in self.host.validate(&config).problems {
             problem.escalate();
             let Some(field) = problem.path.keys().strip_prefix(&prefix[..]) else {
                 continue;
@@ -414,6 +413,13 @@ impl Control {
                     + millis(self.host.validate(&config).claim_ttl.min(MAX_RESERVATION)),
                 ..TenantRow::unused(name)
             };
+            if !config.accounts.is_empty() {
+                let former = FormerAccounts {
+                    deleted_at: audit.at.0,
+                    accounts: config.accounts,
+                };
+                row.document = json!(former).to_string().into_bytes();
+            }
             Ok((Tenant::from_row(row, None).into_outcome(), Some(audit)))
         })
     }

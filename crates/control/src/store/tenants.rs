@@ -9,6 +9,7 @@ use hookgate_sql::{Row, row};
 use zeroize::Zeroizing;
 
 use super::ControlStore;
+use super::accounts::AccountChanges;
 use super::audit::AuditRecord;
 use crate::error::{ControlError, Result};
 use crate::keys::Keyring;
@@ -62,6 +63,8 @@ pub(crate) struct TenantRow {
     pub document: Vec<u8>,
     /// The display name to store together with this row. An empty one removes it. Reading a row does not set this field.
     pub new_display_name: Option<String>,
+    /// The changes to the index of accounts, which are stored likewise.
+    pub account_changes: AccountChanges,
 }
 
 impl TenantRow {
@@ -76,6 +79,7 @@ impl TenantRow {
             key_id: String::new(),
             document: Vec::new(),
             new_display_name: None,
+            account_changes: AccountChanges::default(),
         }
     }
 
@@ -89,6 +93,7 @@ impl TenantRow {
             key_id: row.text(5)?.to_owned(),
             document: row.bytes(6).unwrap_or_default().to_vec(),
             new_display_name: None,
+            account_changes: AccountChanges::default(),
         })
     }
 
@@ -234,8 +239,8 @@ impl ControlStore {
             .collect())
     }
 
-    /// Stores each tenant whose stored version is still that of its row, and the audit record if there is any such tenant.
-    /// Returns their number. Creating or deleting a tenant revokes all tokens and sessions for its name, unless the audit
+    /// Stores each tenant whose stored version is still that of its row and whose new accounts are free, and the audit record
+    /// if there is any such tenant. Returns their number. Creating or deleting a tenant revokes all tokens and sessions for its name, unless the audit
     /// record has the field [`INHERIT`].
     pub(crate) fn put_tenants(&self, rows: &[TenantRow], audit: &AuditRecord) -> Result<usize> {
         self.database.write(|| {
@@ -246,13 +251,16 @@ impl ControlStore {
                     .select_tenants(" FROM {tenants} t WHERE name = $1", &row![&*row.name])?
                     .pop();
                 let before = before.unwrap_or_else(|| TenantRow::unused(&row.name));
-                if before.version != row.version {
+                if before.version != row.version
+                    || !self.put_accounts(&row.name, &row.account_changes)?
+                {
                     continue;
                 }
                 if before.state.is_deleted() != row.state.is_deleted()
                     || row.state == TenantState::Deleting
                 {
                     self.forget_file_tenant(&row.name)?;
+                    self.unbind_accounts_of(&row.name)?;
                     if !audit.fields.iter().any(|field| field == INHERIT) {
                         self.revoke_credentials(&row.name)?;
                     }

@@ -36,7 +36,9 @@ impl Rendered {
         );
         if self.body.is_some() {
             let context = &mut new.context;
-            context.headers.retain(|(name, _)| name == header::VIA);
+            context
+                .headers
+                .retain(|(name, _)| name == header::VIA || name == header::ACCOUNT);
             (context.method, context.path, context.query) = Default::default();
         }
         new

@@ -69,11 +69,15 @@ impl Route {
             .any(|kind| kind.starts_with(NOTIFICATION_PREFIX))
     }
 
-    /// Returns whether a source pattern matches.
+    /// Returns whether a source pattern matches. A route for many tenants also knows the shared source `OWNER_SOURCE` as
+    /// `SOURCE`, so that it keeps matching an account's events once the account is bound.
     #[doc(hidden)]
     pub fn names_source(&self, source: &str) -> bool {
-        self.sources()
-            .any(|pattern| matches_pattern(pattern, source))
+        let matches = |name| self.sources().any(|pattern| matches_pattern(pattern, name));
+        matches(source)
+            || source.split_once('_').is_some_and(|(owner, name)| {
+                !owner.is_empty() && self.tenant.contains('*') && matches(name)
+            })
     }
 
     /// Returns whether a type pattern matches. A notification matches only patterns that are meant for notifications.

@@ -136,6 +136,8 @@ fn run(
     let started = Instant::now();
     let trimmed = HistoryStore::open(location).and_then(|mut store| {
         let evictions = store.trim(limits, &*shared.clock)?;
+        let max_age = hookgate_process::clock::millis(limits.retention.max_age);
+        store.expire_accounts(shared.clock.wall_ms().saturating_sub(max_age))?;
         if expires_notifications {
             store.expire_notifications(&limits.tenants, shared.clock.wall_ms())?;
         }

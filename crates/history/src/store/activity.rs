@@ -117,6 +117,7 @@ fn health_rows(tally: &Tally, is_wanted: impl Fn(&str, &Health) -> bool) -> Vec<
         for (endpoint, all) in [
             (Endpoint::Source, &tenant_tally.sources),
             (Endpoint::Destination, &tenant_tally.destinations),
+            (Endpoint::Account, &tenant_tally.accounts),
         ] {
             rows.extend(
                 all.iter()

@@ -14,7 +14,7 @@ CREATE TABLE IF NOT EXISTS {counts} (
 
 CREATE TABLE IF NOT EXISTS {health} (
     tenant {text} NOT NULL,
-    endpoint BIGINT NOT NULL, -- 0 for a source, 1 for a destination
+    endpoint BIGINT NOT NULL, -- 0 for a source, 1 for a destination, 2 for an account
     name {text} NOT NULL,
     succeeded_at BIGINT NOT NULL,
     failed_at BIGINT NOT NULL,

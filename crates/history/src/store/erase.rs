@@ -70,8 +70,23 @@ impl HistoryStore {
 
     /// Erases the events that [`Self::timelines`] finds, with their deliveries, attempts and notifications. Returns their number.
     pub fn erase_event(&mut self, id: &str, within: &Filter, now: u64) -> Result<u64> {
-        let mut erased = 0;
         let mut changed = BTreeSet::new();
+        let erased = self.delete_event(id, within, now, &mut changed)?;
+        for partition in changed {
+            self.finish_erasure(partition)?;
+        }
+        Ok(erased)
+    }
+
+    /// Like [`Self::erase_event`], but only adds the partitions that need [`Self::finish_erasure`] to `changed`.
+    pub(super) fn delete_event(
+        &mut self,
+        id: &str,
+        within: &Filter,
+        now: u64,
+        changed: &mut BTreeSet<i64>,
+    ) -> Result<u64> {
+        let mut erased = 0;
         let own_key = id.parse::<Uuid>().ok();
         // A lookup returns a limited number of deliveries, so the records through which it finds them are deleted last.
         loop {
@@ -83,10 +98,7 @@ impl HistoryStore {
                 .find(id, within)
             })?;
             if found.is_empty() {
-                return changed
-                    .into_iter()
-                    .try_for_each(|id| self.finish_erasure(id))
-                    .map(|()| erased);
+                return Ok(erased);
             }
             let deliveries = found
                 .iter()
@@ -100,6 +112,7 @@ impl HistoryStore {
                     let tenant = event.source.split('/').next().unwrap_or_default();
                     for message in &event.messages {
                         let key = message.delivery;
+                        self.delete_original(message, now, changed)?;
                         let marker = notifications::event_marker(&message.source, &message.id);
                         self.delete_keys(&[], vec![row![key, key, &*marker, now]])?;
                         self.erase_notifications(tenant, Some(message), now)?;
@@ -153,6 +166,7 @@ impl HistoryStore {
         mut progress: impl FnMut(u64),
     ) -> Result<u64> {
         self.disown_replays(tenant, now)?;
+        self.erase_originals(tenant, now)?;
         let last = key::first_at(now + 1);
         self.transact(Access::Exclusive, |database, _| {
             database.write(

@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use hookgate_message::{METADATA_ONLY, Received};
 use uuid::Uuid;
 
+use super::accounts::ACCOUNT_FIELD;
 use super::ranges::Erasures;
 use super::{HistoryStore, notifications};
 use crate::database::{Access, Database, Row, Scope, row};
@@ -91,6 +92,11 @@ impl<'a> Batch<'a> {
             .map(|(pointer, value)| key::field_term(pointer, value));
         let terms = keys
             .chain(other_provider_id(event).map(key::provider_id_term))
+            .chain(
+                event
+                    .account()
+                    .map(|account| key::field_term(ACCOUNT_FIELD, account)),
+            )
             .chain(fields);
         self.terms.extend(terms.map(|term| (term, key)));
     }

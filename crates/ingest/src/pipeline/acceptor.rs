@@ -84,7 +84,7 @@ impl<B: Backend> Acceptor<B> {
         pending: PendingEvent,
         deadline: Instant,
     ) -> Outcome {
-        let id = self.log.recorded_id(&pending);
+        let event = self.log.label(&pending);
         loop {
             let (guard, outcome) = match self.in_flight.enter(&pending.leader_id()) {
                 FlightRole::Follower(other) if is_different_event(&pending, &other) => {
@@ -96,7 +96,7 @@ impl<B: Backend> Acceptor<B> {
                     return self.log.record_outcome(
                         source,
                         &pending.delivery,
-                        id,
+                        event,
                         Outcome::InFlight,
                     );
                 }
@@ -108,7 +108,7 @@ impl<B: Backend> Acceptor<B> {
                     return self.log.record_follower_outcome(
                         source,
                         arrival,
-                        id,
+                        event,
                         wait_for_leader(other, deadline).await,
                     );
                 }
@@ -135,7 +135,7 @@ impl<B: Backend> Acceptor<B> {
                 // Unfinished work continues in the background, and the provider's next attempt will find its result.
                 Some(LeaderProgress::Working) | None => Outcome::Unavailable,
             };
-            return self.log.record_outcome(source, &delivery, id, outcome);
+            return self.log.record_outcome(source, &delivery, event, outcome);
         }
     }
 
@@ -164,13 +164,14 @@ impl<B: Backend> Acceptor<B> {
             }
             if let Err(other) = self.in_flight.change_key(&mut guard, &pending.leader_id()) {
                 let deadline = pending.deadline;
-                let id = self.log.recorded_id(&pending);
+                let event = self.log.label(&pending);
                 let source = Arc::clone(&pending.source);
                 let delivery = pending.delivery.id;
                 drop(pending);
                 let outcome = wait_for_leader(other, deadline).await;
                 if matches!(outcome, Outcome::Duplicate(_)) {
-                    self.log.record_duplicate(&source, delivery, &id);
+                    self.log
+                        .record_duplicate(event.names(&source), delivery, &event.id);
                 }
                 return guard.publish(outcome);
             }

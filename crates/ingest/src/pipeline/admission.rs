@@ -37,7 +37,7 @@ impl<B: Backend> Acceptor<B> {
     {
         let source = &*pending.source;
         let reached = self.reached_limit(pending);
-        if reached.is_none() && source.quota.limits.rate.is_none() {
+        if reached.is_none() && pending.quota().limits.rate.is_none() {
             return StepResult::Continue;
         }
         let now = self.clock.wall_ms();
@@ -82,49 +82,43 @@ impl<B: Backend> Acceptor<B> {
 
     /// Returns the limit, other than the tenant's rate, at which a new event would be rejected now.
     fn reached_limit(&self, pending: &PendingEvent) -> Option<OverloadLimit> {
-        let source = &pending.source;
+        let tenant = pending.tenant();
+        let quota = pending.quota();
         let storage = &self.pressure.storage;
         storage.record_arrival();
-        if source.quota.is_backlog_full() {
+        if quota.is_backlog_full() {
             Some(OverloadLimit::Backlog)
-        } else if let Err(limit) = storage.admit(
-            source.tenant.as_str(),
-            &source.quota.limits,
-            space_for(pending),
-        ) {
+        } else if let Err(limit) = storage.admit(tenant.as_str(), &quota.limits, space_for(pending))
+        {
             Some(limit)
-        } else if self.pressure.admits(&source.tenant) {
-            storage.hashed_claims.record(
-                source.tenant.as_str(),
-                pending.key.claim_key(),
-                &pending.group,
-            );
+        } else if self.pressure.admits(tenant) {
+            storage
+                .hashed_claims
+                .record(tenant.as_str(), pending.key.claim_key(), &pending.group);
             None
         } else {
-            storage.release(source.tenant.as_str(), space_for(pending));
+            storage.release(tenant.as_str(), space_for(pending));
             Some(OverloadLimit::Pressure)
         }
     }
 
     /// Rejects a new event if a limit was `reached`. Otherwise counts it against the tenant's rate.
     fn rejection(&self, pending: &PendingEvent, reached: Option<OverloadLimit>) -> Option<Outcome> {
-        let source = &pending.source;
+        let tenant = pending.tenant();
+        let quota = pending.quota();
         let (limit, retry_after) = if let Some(limit) = reached {
             (limit, fastrand::u64(RETRY_AFTER))
         } else {
             let rates = &self.pressure.rates;
-            let wait = source
-                .quota
-                .take_in_fleet(source.tenant.as_str(), rates)
-                .err()?;
-            self.pressure.release(&source.tenant);
+            let wait = quota.take_in_fleet(tenant.as_str(), rates).err()?;
+            self.pressure.release(tenant);
             self.pressure
                 .storage
-                .release(source.tenant.as_str(), space_for(pending));
+                .release(tenant.as_str(), space_for(pending));
             (OverloadLimit::Rate, retry_after(wait))
         };
-        if !source.policy.spills {
-            self.telemetry.limited(&source.metrics, limit.name());
+        if !pending.source.policy.spills {
+            self.telemetry.limited(tenant.as_str(), limit.name());
         }
         Some(Outcome::Overloaded { retry_after, limit })
     }

@@ -49,6 +49,7 @@ impl<B: Backend> Gateway<B> {
             verified: result.verified,
             arrived,
             resource: Arc::new(()),
+            tenants: Some(self.tenants.load_full()),
         };
         let pending = self
             .identifier

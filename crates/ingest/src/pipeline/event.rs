@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use hookgate_backend::delivery::message::{Envelope, Flags};
 use hookgate_backend::delivery::{
-    CarriedSecret, Delivery, Event, EventKey, Fingerprint, Message, Response,
+    CarriedSecret, Delivery, Event, EventKey, Fingerprint, Message, Name, Response,
 };
 use hookgate_backend::store::{ContentDigests, Grant};
 use hookgate_message::ObjectDigest;
@@ -14,7 +14,7 @@ use tokio::time::Instant;
 
 use super::DeliveryResource;
 use super::singleflight::LeaderId;
-use crate::tenants::{SameIdPolicy, Source};
+use crate::tenants::{BoundTenant, SameIdPolicy, Source, TenantQuota};
 
 /// An authenticated event on its way into the queue.
 #[derive(Clone)]
@@ -23,6 +23,10 @@ pub(super) struct PendingEvent {
     pub(super) delivery: Arc<Delivery>,
     pub(super) event: Event,
     pub(super) key: EventKey,
+    /// The provider's account, if the source is shared.
+    pub(super) account: Option<String>,
+    /// Set if the account is bound.
+    pub(super) recipient: Option<Recipient>,
     pub(super) group: String,
     /// The digest of the event's content.
     pub(super) fingerprint: Fingerprint,
@@ -50,6 +54,20 @@ pub(super) struct PendingEvent {
     pub(super) _resource: DeliveryResource,
 }
 
+/// The tenant to which an event's account is bound. It may be the source's own.
+#[derive(Clone)]
+pub(super) struct Recipient {
+    pub(super) tenant: Arc<BoundTenant>,
+    /// The name under which the tenant knows the source.
+    pub(super) source: Name,
+}
+
+impl Recipient {
+    pub(super) fn names(&self) -> (&Name, &Name) {
+        (&self.tenant.name, &self.source)
+    }
+}
+
 /// A message that was built before the event's claim.
 pub(super) struct PreparedMessage {
     pub(super) message: Message,
@@ -58,6 +76,54 @@ pub(super) struct PreparedMessage {
 }
 
 impl PendingEvent {
+    /// Returns the tenant that the event belongs to, and the name under which that tenant knows the source.
+    pub(super) fn names(&self) -> (&Name, &Name) {
+        self.recipient
+            .as_ref()
+            .map_or((&self.source.tenant, &self.source.name), Recipient::names)
+    }
+
+    /// Returns the tenant that the event belongs to.
+    pub(super) fn tenant(&self) -> &Name {
+        self.names().0
+    }
+
+    /// Returns the quota of that tenant.
+    pub(super) fn quota(&self) -> &TenantQuota {
+        self.recipient
+            .as_ref()
+            .map_or(&self.source.quota, |recipient| &recipient.tenant.quota)
+    }
+
+    /// Describes the event's account for the metrics.
+    pub(super) fn binding(&self) -> &'static str {
+        match (&self.account, &self.recipient) {
+            (_, Some(_)) => "bound",
+            (Some(_), None) => "unbound",
+            (None, None) => "none",
+        }
+    }
+
+    /// Derives the message group from the key and the recipient.
+    pub(super) fn derive_group(&mut self) {
+        let ordering_key = self.event.ordering_key.as_deref();
+        self.group = self
+            .key
+            .group_id_at(self.names(), self.source.policy.ordering, ordering_key);
+    }
+
+    /// Returns whether the group of an earlier claim may be another tenant's, because the account's binding has changed. The
+    /// events of two tenants must not share a group, even if the queue then takes a second copy.
+    fn is_foreign(&self, group: &str) -> bool {
+        let is_shared = || {
+            group
+                .split('.')
+                .nth(1)
+                .is_some_and(|source| source.contains('_'))
+        };
+        group != self.group && (self.account.is_some() || self.recipient.is_some() || is_shared())
+    }
+
     pub(super) fn leader_id(&self) -> LeaderId<'_> {
         LeaderId {
             key: self.key.claim_key(),
@@ -89,11 +155,23 @@ impl PendingEvent {
         let ready = self.source.state.as_ref().ok();
         let manifest = ready.map(|ready| ready.plugin.manifest());
         let counts = self.source.policy.same_id != SameIdPolicy::Alone || self.by_content;
+        let is_foreign = self.is_foreign(&grant.group);
+        let recipient = self.recipient.as_ref();
+        let tenant_version = recipient.map_or_else(
+            || self.source.tenant_version.load(Acquire),
+            |recipient| recipient.tenant.version,
+        );
         Envelope {
+            recipient: recipient.map(Recipient::names),
+            account: self.account.as_deref(),
             delivery: &self.delivery,
             event: &self.event,
             key: &self.key,
-            group_id: &grant.group,
+            group_id: if is_foreign {
+                &self.group
+            } else {
+                &grant.group
+            },
             plugin: manifest.map_or("", |manifest| &manifest.name),
             plugin_version: manifest.map_or("", |manifest| &manifest.version),
             generation: grant.generation,
@@ -103,11 +181,14 @@ impl PendingEvent {
                 self.by_content.then_some(grant.first_at),
             ),
             flags: Flags {
-                possible_duplicate: is_late || self.flags.possible_duplicate,
+                possible_duplicate: is_late || is_foreign || self.flags.possible_duplicate,
                 ..self.flags
             },
             signature_headers: ready.map_or(&[], |ready| &ready.signature_headers),
-            kept_signatures: ready.and_then(|ready| ready.kept_signatures.as_ref()),
+            // With the signature, a tenant could send the delivery again in the name of another account.
+            kept_signatures: ready
+                .filter(|_| *self.tenant() == self.source.tenant)
+                .and_then(|ready| ready.kept_signatures.as_ref()),
             unsigned: ready.map_or(&[], |ready| &ready.identity.unsigned),
             is_body_signed: self.is_body_signed,
             hidden_parameters: ready.map_or(&[], |ready| &ready.identity.hidden_parameters),
@@ -115,8 +196,7 @@ impl PendingEvent {
             sender: self.sender,
             queue_epoch: None,
             trace: hookgate_trace::Trace::for_delivery(self.delivery.id),
-            tenant_version: Some(self.source.tenant_version.load(Acquire))
-                .filter(|version| *version > 0),
+            tenant_version: Some(tenant_version).filter(|version| *version > 0),
         }
     }
 }

@@ -1,7 +1,7 @@
 //! Records accepted events and duplicates in the history. Rejections are recorded by the reject log.
 
 use bytes::Bytes;
-use hookgate_backend::delivery::{Delivery, Message, Verification, redact};
+use hookgate_backend::delivery::{Delivery, Message, Name, Verification, redact};
 use hookgate_history::{DeliveryRecord, EventRecord};
 use hookgate_net::body::multipart;
 use hookgate_plugin_host::json::{self, JsonValue};
@@ -12,8 +12,24 @@ use http::header::CONTENT_TYPE;
 use uuid::Uuid;
 
 use super::DeliveryLog;
-use super::event::PendingEvent;
+use super::event::{PendingEvent, Recipient};
 use crate::tenants::Source;
+
+/// Identifies an event in the record of a duplicate or a rejection.
+pub(super) struct EventLabel {
+    /// The `ce-id`, if the history needs it.
+    pub(super) id: String,
+    pub(super) recipient: Option<Recipient>,
+}
+
+impl EventLabel {
+    /// Returns the tenant and the source whose history has the event.
+    pub(super) fn names<'a>(&'a self, source: &'a Source) -> (&'a Name, &'a Name) {
+        self.recipient
+            .as_ref()
+            .map_or((&source.tenant, &source.name), Recipient::names)
+    }
+}
 
 /// Converts a form, or a body in another charset, to the JSON that a filter would see as `body`.
 fn as_json(headers: &HeaderMap, body: Bytes) -> Bytes {
@@ -74,9 +90,17 @@ impl DeliveryLog {
     }
 
     /// Records a delivery of an event that was accepted earlier. `id` is the event's `ce-id`.
-    pub(super) fn record_duplicate(&self, source: &Source, delivery: Uuid, id: &str) {
-        if self.history.samples_duplicate(source.names(), id) {
-            let source = format!("{}/{}", source.tenant, source.name);
+    pub(super) fn record_duplicate(
+        &self,
+        (tenant, source): (&Name, &Name),
+        delivery: Uuid,
+        id: &str,
+    ) {
+        if self
+            .history
+            .samples_duplicate((tenant.as_str(), source.as_str()), id)
+        {
+            let source = format!("{tenant}/{source}");
             self.history.delivery(DeliveryRecord {
                 delivery,
                 source,
@@ -95,12 +119,15 @@ impl DeliveryLog {
             .then(LogContext::current_sender)?
     }
 
-    /// Returns an event's `ce-id` if the history will need it after the event has been moved or dropped.
-    pub(super) fn recorded_id(&self, pending: &PendingEvent) -> String {
-        if self.history.is_enabled() {
-            pending.key.public_id().to_owned()
-        } else {
-            String::new()
+    /// Returns the parts of an event that are recorded after it has been moved or dropped.
+    pub(super) fn label(&self, pending: &PendingEvent) -> EventLabel {
+        EventLabel {
+            id: if self.history.is_enabled() {
+                pending.key.public_id().to_owned()
+            } else {
+                String::new()
+            },
+            recipient: pending.recipient.clone(),
         }
     }
 }

@@ -18,19 +18,22 @@ use hookgate_backend::delivery::{
 };
 use hookgate_backend::store::{Claim, ContentDigests};
 use hookgate_message::is_queue_text;
+use hookgate_plugin_host::account::find_account;
 use hookgate_plugin_host::crypto::{self, Sha256};
 use hookgate_plugin_host::json;
 use hookgate_process::clock::{SharedClock, millis};
 use hookgate_telemetry::{SharedTelemetry, target};
 use tokio::time::Instant;
 
-use super::event::PendingEvent;
+use super::event::{PendingEvent, Recipient};
 use super::large::CopyBudget;
 use super::offload::blocking;
 use super::unstable_ids::RecentBodies;
 use super::{DeliveryLog, DeliveryResource, MessageBuilder};
 use crate::outcome::Outcome;
-use crate::tenants::{IdentityRules, NoEventId, ReadySource, RepeatPolicy, SameIdPolicy, Source};
+use crate::tenants::{
+    IdentityRules, NoEventId, ReadySource, RepeatPolicy, SameIdPolicy, Source, Tenants,
+};
 
 /// How a delivery relates to a previously accepted event with the same key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -50,6 +53,34 @@ pub(super) struct AuthenticatedDelivery {
     pub(super) verified: Verification,
     pub(super) arrived: Instant,
     pub(super) resource: DeliveryResource,
+    /// The current bindings, if the source is shared.
+    pub(super) tenants: Option<Arc<Tenants>>,
+}
+
+impl AuthenticatedDelivery {
+    /// Returns the event's account, and the tenant to which it is bound.
+    fn account(
+        &self,
+        source: &Source,
+        rules: &IdentityRules,
+    ) -> (Option<String>, Option<Recipient>) {
+        let Some((rule, tenants)) = rules.account.as_ref().zip(self.tenants.as_ref()) else {
+            return (None, None);
+        };
+        let account = find_account(&rule.locator, &self.delivery, &self.verified);
+        let recipient = account
+            .as_ref()
+            .and_then(|account| tenants.bound_tenant(&rule.shared_name, account))
+            .map(|tenant| Recipient {
+                tenant: Arc::clone(tenant),
+                source: if tenant.name == source.tenant {
+                    source.name.clone()
+                } else {
+                    rule.shared_name.clone()
+                },
+            });
+        (account, recipient)
+    }
 }
 
 /// Derives event keys, and tells duplicates from other events.
@@ -86,12 +117,14 @@ impl Identifier {
         ready: &ReadySource,
         authenticated: AuthenticatedDelivery,
     ) -> Result<PendingEvent, Outcome> {
+        let (account, recipient) = authenticated.account(source, &ready.identity);
         let AuthenticatedDelivery {
             delivery,
             mut event,
             verified,
             arrived,
             resource,
+            ..
         } = authenticated;
         let policy = &source.policy;
         let rules = &ready.identity;
@@ -136,7 +169,9 @@ impl Identifier {
         let status = ready.plugin.manifest().accepted_status;
         let mut pending = PendingEvent {
             source: Arc::clone(source),
-            group: key.group_id(policy.ordering, event.ordering_key.as_deref()),
+            account,
+            recipient,
+            group: String::new(),
             response: plugin_response.unwrap_or_else(|| default_response(&key, &delivery, status)),
             fingerprint,
             content,
@@ -158,6 +193,7 @@ impl Identifier {
             prepared: None,
             _resource: resource,
         };
+        pending.derive_group();
         pending.flags.same_content =
             rules.unsigned.contains(&EventPart::Id) && self.is_under_other_id(&pending);
         self.messages.prepare_if_large(&mut pending);
@@ -310,7 +346,7 @@ impl Identifier {
         // A spilled delivery may have been queued by its own first attempt, or by another gateway.
         if !pending.flags.spilled || claim.response.as_ref() != Some(&pending.response) {
             self.log.record_duplicate(
-                &pending.source,
+                pending.names(),
                 pending.delivery.id,
                 pending.key.public_id(),
             );
@@ -329,8 +365,7 @@ impl PendingEvent {
         let tenant = self.source.tenant.clone();
         let name = self.source.name.clone();
         self.key = EventKey::new(tenant, name, identity);
-        let ordering_key = self.event.ordering_key.as_deref();
-        self.group = self.key.group_id(self.source.policy.ordering, ordering_key);
+        self.derive_group();
         if self.event.response.is_none() {
             let status = self.response.status;
             self.response = default_response(&self.key, &self.delivery, status);

@@ -9,6 +9,7 @@ use hookgate_process::clock::SharedClock;
 use hookgate_telemetry::{SharedTelemetry, target};
 use uuid::Uuid;
 
+use super::history::EventLabel;
 use crate::outcome::{Outcome, OverloadLimit};
 use crate::rejects::{RejectCause, RejectLog, RejectedDelivery};
 use crate::tenants::Source;
@@ -58,17 +59,19 @@ impl DeliveryLog {
         self.record_rejection(source, delivery, cause, Outcome::Unavailable)
     }
 
-    /// Returns `outcome` for an authenticated event. If the event was not accepted, also records the rejection. `id` is
-    /// the event's id for the history.
+    /// Returns `outcome` for an authenticated event. If the event was not accepted, also records the rejection. That is
+    /// always the source's, because the tenant of an account must not see the provider's request.
     pub(super) fn record_outcome(
         &self,
         source: &Source,
         delivery: &Delivery,
-        id: String,
+        event: EventLabel,
         outcome: Outcome,
     ) -> Outcome {
-        match unless_spilled(source, &outcome) {
-            Some(cause) => self.record_rejection(source, delivery, cause.with_event(id), outcome),
+        match unless_spilled(source, &event, &outcome) {
+            Some(cause) => {
+                self.record_rejection(source, delivery, cause.with_event(event.id), outcome)
+            }
             None => outcome,
         }
     }
@@ -78,7 +81,7 @@ impl DeliveryLog {
         &self,
         source: &Source,
         delivery: &Delivery,
-        id: String,
+        event: EventLabel,
         outcome: Outcome,
     ) -> Outcome {
         let cause = match outcome {
@@ -87,10 +90,12 @@ impl DeliveryLog {
                 "unavailable",
                 "the event could not be spilled: the payload store is full or failing",
             )),
-            _ => cause(source, &outcome),
+            _ => cause(source, &event, &outcome),
         };
         match cause {
-            Some(cause) => self.record_rejection(source, delivery, cause.with_event(id), outcome),
+            Some(cause) => {
+                self.record_rejection(source, delivery, cause.with_event(event.id), outcome)
+            }
             None => outcome,
         }
     }
@@ -101,28 +106,33 @@ impl DeliveryLog {
         &self,
         source: &Source,
         arrival: (Uuid, u64),
-        id: String,
+        event: EventLabel,
         outcome: Outcome,
     ) -> Outcome {
-        if let Some(cause) = unless_spilled(source, &outcome) {
-            let reject =
-                RejectedDelivery::new(arrival, Some(source), &outcome, cause.with_event(id), None);
+        if let Some(cause) = unless_spilled(source, &event, &outcome) {
+            let reject = RejectedDelivery::new(
+                arrival,
+                Some(source),
+                &outcome,
+                cause.with_event(event.id),
+                None,
+            );
             self.rejects.keep(reject);
         } else if matches!(outcome, Outcome::Duplicate(_)) {
-            self.record_duplicate(source, arrival.0, &id);
+            self.record_duplicate(event.names(source), arrival.0, &event.id);
         }
         outcome
     }
 }
 
 /// Like [`cause`], but returns nothing for an event that will be spilled next.
-fn unless_spilled(source: &Source, outcome: &Outcome) -> Option<RejectCause> {
-    (!source.policy.spills || !outcome.can_spill()).then(|| cause(source, outcome))?
+fn unless_spilled(source: &Source, event: &EventLabel, outcome: &Outcome) -> Option<RejectCause> {
+    (!source.policy.spills || !outcome.can_spill()).then(|| cause(source, event, outcome))?
 }
 
 /// Logs and returns the reason why an authenticated event was not accepted. Errors from the claim store or the queue
 /// are logged separately.
-fn cause(source: &Source, outcome: &Outcome) -> Option<RejectCause> {
+fn cause(source: &Source, event: &EventLabel, outcome: &Outcome) -> Option<RejectCause> {
     let kind = outcome.label().name();
     let reason = match outcome {
         Outcome::InFlight => "another delivery of the same event is still in flight",
@@ -156,7 +166,17 @@ fn cause(source: &Source, outcome: &Outcome) -> Option<RejectCause> {
         }
         _ => return None,
     };
-    Some(log_rejection(source, kind, reason))
+    Some(match &event.recipient {
+        Some(recipient) => {
+            let tenant = &recipient.tenant.name;
+            log_rejection(
+                source,
+                kind,
+                &format!("{reason}; the event belongs to the tenant `{tenant}`"),
+            )
+        }
+        None => log_rejection(source, kind, reason),
+    })
 }
 
 /// Logs a temporary rejection, subject to sampling, and returns its cause.

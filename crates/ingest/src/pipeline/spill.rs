@@ -48,8 +48,8 @@ impl Spill {
             Ok((record::encode(&pending), pending))
         })
         .await??;
-        let source = &pending.source;
-        let names = (source.tenant.clone(), source.name.clone());
+        let (tenant, source) = pending.names();
+        let names = (tenant.clone(), source.clone());
         let entry = SpillEntry {
             delivery: pending.delivery.id,
             group: group_digest(&pending.group),
@@ -60,9 +60,9 @@ impl Spill {
             limit,
         };
         let (max_bytes, limit) = storage
-            .admit_to_spill(source.tenant.as_str(), &source.quota.limits, entry.size)
+            .admit_to_spill(tenant.as_str(), &pending.quota().limits, entry.size)
             .map_err(overloaded)?;
-        if !self.index.reserve(&source.tenant, entry, max_bytes) {
+        if !self.index.reserve(tenant, entry, max_bytes) {
             return Err(overloaded(limit));
         }
         failpoint::here(failpoint::BEFORE_SPILL);
@@ -102,12 +102,7 @@ impl<B: Backend> Gateway<B> {
             }
             return Outcome::Accepted(pending.response);
         };
-        if is_blocked
-            && !self
-                .spill
-                .index
-                .has_group((&source.tenant, &source.name), &pending.group)
-        {
+        if is_blocked && !self.spill.index.has_group(pending.names(), &pending.group) {
             let outcome = self
                 .acceptor
                 .join(source, pending.clone(), pending.deadline)
@@ -118,13 +113,10 @@ impl<B: Backend> Gateway<B> {
         }
         self.telemetry.payloads.rejected.inc();
         if let Outcome::Overloaded { limit, .. } = &error {
-            self.telemetry.limited(&source.metrics, limit.name());
+            self.telemetry
+                .limited(pending.tenant().as_str(), limit.name());
         }
-        self.log.record_spill_failure(
-            source,
-            &pending.delivery,
-            self.log.recorded_id(&pending),
-            error,
-        )
+        self.log
+            .record_spill_failure(source, &pending.delivery, self.log.label(&pending), error)
     }
 }

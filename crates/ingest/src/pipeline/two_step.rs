@@ -149,7 +149,7 @@ impl<B: Backend> Acceptor<B> {
 
     /// Returns the name of the queue for a new event. Waits briefly if the tenant is about to switch queues.
     async fn queue_for(&self, pending: &PendingEvent) -> &str {
-        let tenant = pending.source.tenant.as_str();
+        let tenant = pending.tenant().as_str();
         let (queue, wait) = self.pressure.queues.choose(tenant, || self.clock.wall_ms());
         if !wait.is_zero() {
             sleep(wait).await;
@@ -370,7 +370,7 @@ impl<B: Backend> Acceptor<B> {
         loop {
             let is_claimed = |separate| queue.name_of(separate) == grant.queue;
             let target = self.pressure.queues.target(
-                pending.source.tenant.as_str(),
+                pending.tenant().as_str(),
                 pending.delivery.received_at,
                 is_claimed,
             );

@@ -1,7 +1,7 @@
 //! The part of `hookgate check` that inspects the control store. It changes nothing.
 
 use data_encoding::HEXLOWER;
-use hookgate_control::{ControlError, ControlSettings, ControlStore, PluginVersion};
+use hookgate_control::{ControlError, ControlSettings, ControlStore, PluginVersion, account_key};
 use hookgate_providers::registry::{PinnedDigests, Registry};
 use hookgate_settings::problem::KeyPath;
 use hookgate_settings::{LoadedConfig, Problem};
@@ -114,5 +114,32 @@ fn inspect(control: &ControlSettings) -> Result<Vec<Problem>, ControlError> {
         );
         problems.push(problem.hint("choose another name"));
     }
+    problems.extend(taken_accounts(control, &store)?);
     Ok(problems)
+}
+
+/// Returns an error for each tenant of the file that has an account of one of the API's tenants.
+fn taken_accounts(
+    control: &ControlSettings,
+    store: &ControlStore,
+) -> Result<Vec<Problem>, ControlError> {
+    let mut tenants = control.file_tenants.values();
+    if tenants.all(|document| document.all_accounts().next().is_none()) {
+        return Ok(Vec::new());
+    }
+    let bound = store.bound_accounts()?;
+    let taken = control
+        .file_tenants
+        .iter()
+        .filter_map(|(tenant, document)| {
+            document.all_accounts().find_map(|(source, account)| {
+                let other = bound.get(&account_key(source, account))?;
+                let message = format!(
+                    "the management API has bound the account {account:?} to the tenant `{other}`"
+                );
+                let at = KeyPath::new(&["tenants", tenant, "accounts", source]);
+                Some(Problem::error(at, message).hint("unbind it there first"))
+            })
+        });
+    Ok(taken.collect())
 }

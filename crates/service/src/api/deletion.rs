@@ -7,8 +7,9 @@ use std::error::Error;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use hookgate_control::{Deletion, Host as _};
-use hookgate_history::{HistoryError, StoreThread};
+use hookgate_backend::delivery::Name;
+use hookgate_control::{Deletion, FormerAccounts, Host as _};
+use hookgate_history::{AccountEvents, HistoryError, StoreThread};
 use hookgate_ingest::pipeline::Gateway;
 use hookgate_process::clock::Clock;
 use hookgate_process::outage::OutageLog;
@@ -45,6 +46,22 @@ fn has_private_data(settings: &Settings) -> bool {
     let has_parking = sections.delivers() && sections.parking_directory().is_some();
     settings.api.as_ref().is_some_and(|api| api.is_shared)
         && (has_parking || sections.history_directory().is_some())
+}
+
+/// Selects the events that arrived while a deleted tenant's accounts were not bound to it yet.
+fn events_at_owners(former: &FormerAccounts) -> impl Iterator<Item = AccountEvents> {
+    former.accounts.iter().flat_map(move |(source, accounts)| {
+        accounts.iter().filter_map(move |account| {
+            let (owner, source) = source.split_once('/')?;
+            Some(AccountEvents {
+                owner: Name::new(owner)?,
+                source: Name::new(source)?,
+                account: account.clone(),
+                since: None,
+                until: Some(former.deleted_at),
+            })
+        })
+    })
 }
 
 /// Finishes deletions. Never returns.
@@ -126,10 +143,14 @@ async fn purge(
         // Records from before the deletion are in the future if the clock was set back since.
         let now = gateway.clock.wall_ms().max(deletion.updated_at + SETTLE);
         let history = StoreThread::spawn(gateway.log.history.clone())?;
-        match history
-            .call(move |store| store.erase_tenant(&name, now, drop))
-            .await
-        {
+        let former = Arc::clone(&deletion.former);
+        let erased = history.call(move |store| {
+            for events in events_at_owners(&former) {
+                store.erase_account(&events, now)?;
+            }
+            store.erase_tenant(&name, now, drop)
+        });
+        match erased.await {
             Ok(_) | Err(HistoryError::Off) => {}
             Err(error) => return Err(error.into()),
         }

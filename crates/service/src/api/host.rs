@@ -19,7 +19,7 @@ use hookgate_control::{
 use hookgate_engine::routing::tenant::TenantMode;
 use hookgate_history::Recorder;
 use hookgate_ingest::pipeline::Gateway;
-use hookgate_ingest::tenants::{Source, TenantQuota, Tenants};
+use hookgate_ingest::tenants::{BoundTenant, Source, TenantQuota, Tenants};
 use hookgate_listeners::admin::WorkerSlot;
 use hookgate_plugin_host::{Plugin as _, Sandbox};
 use hookgate_providers::registry::Registry;
@@ -171,13 +171,13 @@ impl TenantHost {
         };
     }
 
-    fn keep_quota(&self, tenant: &Name, sources: &[Arc<Source>], exists: bool) {
+    fn keep_quota(&self, tenant: &Name, quota: Option<&Arc<TenantQuota>>, exists: bool) {
         let mut quotas = self.quotas.lock().unwrap_or_else(PoisonError::into_inner);
-        match sources.first() {
-            Some(source) => drop(
+        match quota {
+            Some(quota) => drop(
                 quotas
-                    .insert(tenant.clone(), Arc::clone(&source.quota))
-                    .inspect(|before| source.quota.follow(before)),
+                    .insert(tenant.clone(), Arc::clone(quota))
+                    .inspect(|before| quota.follow(before)),
             ),
             None if !exists => drop(quotas.remove(tenant)),
             None => {}
@@ -205,8 +205,14 @@ fn with_kept_sources(
     sources
 }
 
-/// Replaces a tenant's sources.
-fn serve(gateway: &Gateway<Backends>, tenant: &Name, sources: &[Arc<Source>], version: u64) {
+/// Replaces a tenant's sources and accounts.
+fn serve(
+    gateway: &Gateway<Backends>,
+    tenant: &Name,
+    sources: &[Arc<Source>],
+    accounts: Option<&Arc<BoundTenant>>,
+    version: u64,
+) {
     for source in sources {
         source.tenant_version.store(version, Release);
     }
@@ -217,7 +223,7 @@ fn serve(gateway: &Gateway<Backends>, tenant: &Name, sources: &[Arc<Source>], ve
         .follow(&gateway.tenants.load());
     let before = gateway
         .tenants
-        .rcu(|tenants| tenants.with_managed(tenant, sources));
+        .rcu(|tenants| tenants.with_managed(tenant, sources, accounts.cloned()));
     let now = gateway.tenants.load();
     for removed in before
         .managed(tenant)
@@ -402,12 +408,16 @@ impl Host for TenantHost {
                 let built = plugins.sources(&config, &mut tenant, &gateway.telemetry);
                 sources = with_kept_sources(&gateway.tenants.load(), &name, &config, built);
             }
+            // A disabled tenant keeps its accounts, so that their events wait for it.
+            let quota = sources.first().map(|source| &source.quota);
+            let accounts = tenant.accounts.as_ref();
+            let accounts = accounts.map(|holder| holder.bound_tenant(quota, version));
             self.keep_quota(
                 &name,
-                &sources,
+                quota.or(accounts.as_ref().map(|bound| &bound.quota)),
                 state.is_some_and(|state| !state.is_deleted()),
             );
-            serve(&gateway, &name, &sources, version);
+            serve(&gateway, &name, &sources, accounts.as_ref(), version);
         }
         let errors = tenant
             .problems

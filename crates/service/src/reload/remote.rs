@@ -152,7 +152,8 @@ impl AwsRefresher {
             });
             Arc::clone(new.unwrap_or(old))
         };
-        to.serve(&before.sources().map(choose).collect::<Tenants>());
+        let sources: Tenants = before.sources().map(choose).collect();
+        to.serve(&sources.with_file_bindings(before.file_bindings()));
     }
 
     /// Rebuilds the destinations. The worker keeps each one that is unchanged, or whose new secret is unusable.

@@ -27,11 +27,10 @@ pub(super) fn apply(
         .filter(|bytes| has_store && *bytes > http.max_body);
     policy.max_body = source.max_body.or(documented);
     policy.spills = has_store
-        && source
-            .overload
-            .map_or(manifest.never_retries(), |overload| {
-                overload == OverloadPolicy::Spill
-            });
+        && source.overload.map_or(
+            manifest.never_retries() || source.account.is_some(),
+            |overload| overload == OverloadPolicy::Spill,
+        );
 
     let size = source.max_body.and_then(|bytes| match bytes {
         0 => Some(Problem::error(

@@ -10,6 +10,7 @@ use hookgate_plugin_host::ordering::KeyLocator;
 use hookgate_schema::{Ordering, Redelivery, Source, parse_display_name};
 
 use super::{fixed, public_url};
+use crate::accounts::AccountSetting;
 use crate::problem::{KeyPath, Problem, Problems};
 use crate::senders::SenderSettings;
 use crate::settings::{SourceSettings, TOLERANCE, source_path};
@@ -47,6 +48,9 @@ pub(super) fn sources(
             if !problems.has_error_at(&path) {
                 check_source(written, &path, problems);
                 check_ordering_key(written, path.then("ordering_key"), problems);
+                if let Some(Err(error)) = written.account.as_deref().map(AccountSetting::parse) {
+                    problems.add_new(Problem::error(path.then("account"), error.to_string()));
+                }
                 check_search(&written.search, &path.then("search"), problems);
             }
             if let Some(url) = &written.public_url {
@@ -201,6 +205,10 @@ fn source_settings(
             .ordering_key
             .as_deref()
             .and_then(|text| KeyLocator::parse(text).ok()?),
+        account: source
+            .account
+            .as_deref()
+            .and_then(|text| AccountSetting::parse(text).ok()?),
         signed_body: source.signed_body,
         max_age: source.max_age.map(|time| time.0),
         max_future: source.max_future.map_or(TOLERANCE, |time| time.0),

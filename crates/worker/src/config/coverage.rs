@@ -12,7 +12,8 @@ use hookgate_schema::{RequestMode, Unmatched};
 
 use super::file::File;
 use super::pattern_lint::{
-    impossible_comparison, impossible_name, impossible_type, never_equals, never_matches,
+    impossible_comparison, impossible_name, impossible_source, impossible_type, never_equals,
+    never_matches,
 };
 use super::routes;
 
@@ -73,7 +74,13 @@ pub(super) fn check(
             }));
         }
         problems.extend(partly_routed(&index, source, file.is_api_tenant));
-        if let Some(name) = original.filter(|_| !source.keeps_signature) {
+        if let Some(name) = original.filter(|_| source.name.contains('_')) {
+            let message = format!(
+                "the destination `{name}` has `request = \"original\"`, but the events of a bound account never have the \
+                 provider's signature\nhint: let the application verify Hookgate's signature instead"
+            );
+            problems.push(Problem::warning(source.at.clone(), message));
+        } else if let Some(name) = original.filter(|_| !source.keeps_signature) {
             let message = format!(
                 "the destination `{name}` has `request = \"original\"`, but this source's requests reach it without \
                  the provider's signature\nhint: if the application verifies that signature, set `keep_signature = true`"
@@ -180,7 +187,7 @@ fn unused_patterns(
             .iter()
             .any(|name| matches_pattern(pattern, name))
             || (route.names_notifications() && matches_pattern(pattern, SYSTEM));
-        if !is_used && impossible_name(pattern).is_none() {
+        if !is_used && impossible_source(pattern).is_none() {
             let message = never_matches(&route.source, pattern, "there is no such source");
             problems.push(
                 Problem::warning(at.then("source"), message)

@@ -41,7 +41,7 @@ pub(super) fn check(route: &Route, is_owned: bool, at: &KeyPath, loader: &mut Lo
         "source",
         &route.source,
         "no source can have such a name",
-        |pattern| list_hint(pattern).or_else(|| impossible_name(pattern)),
+        |pattern| list_hint(pattern).or_else(|| impossible_source(pattern)),
     );
     warn(
         "type",
@@ -163,6 +163,14 @@ pub(super) fn impossible_type(pattern: &str) -> Option<String> {
     } else {
         None
     }
+}
+
+/// Like [`impossible_name`], but allows the `OWNER_SOURCE` of a shared source.
+pub(super) fn impossible_source(pattern: &str) -> Option<String> {
+    let is_shared = pattern
+        .split_once('_')
+        .is_some_and(|(owner, name)| impossible_name(owner).or(impossible_name(name)).is_none());
+    impossible_name(pattern).filter(|_| !is_shared)
 }
 
 /// Returns a hint if no tenant or source can have a name that matches `pattern`.

@@ -404,7 +404,7 @@ impl ApiClient {
             let mut page = self.get(&format!("{path}?limit=1000{filter}{after}"))?;
             items.append(page["items"].as_array_mut().unwrap_or(&mut Vec::new()));
             match page["next"].as_str() {
-                Some(next) => after = format!("&after={next}"),
+                Some(next) => after = format!("&after={}", encode(next)),
                 None => return Ok(json!({ "items": items })),
             }
         }

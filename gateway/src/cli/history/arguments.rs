@@ -1,17 +1,19 @@
 //! Converts a filter to the arguments, or the API's parameters, that select the same events.
 
-use hookgate_history::Filter;
+use hookgate_history::{ACCOUNT_FIELD, Filter};
 
 use super::time;
 
 /// Returns the conditions that have the same name in both, which are all but the fields.
-fn conditions(filter: &Filter) -> [(&'static str, Option<String>); 9] {
+fn conditions(filter: &Filter) -> [(&'static str, Option<String>); 10] {
+    let account = filter.fields.iter().find(|(name, _)| name == ACCOUNT_FIELD);
     [
         ("tenant", filter.tenant.clone()),
         ("source", filter.source.clone()),
         ("type", filter.kind.clone()),
         ("id", filter.id.clone()),
         ("key", filter.key.clone()),
+        ("account", account.map(|(_, id)| id.clone())),
         ("state", filter.state.map(|state| state.name().to_owned())),
         ("destination", filter.destination.clone()),
         ("since", filter.since.map(time)),
@@ -20,7 +22,11 @@ fn conditions(filter: &Filter) -> [(&'static str, Option<String>); 9] {
 }
 
 fn fields(filter: &Filter) -> impl Iterator<Item = String> {
-    (filter.fields.iter()).map(|(pointer, value)| format!("{pointer}={value}"))
+    filter
+        .fields
+        .iter()
+        .filter(|(pointer, _)| pointer.starts_with('/'))
+        .map(|(pointer, value)| format!("{pointer}={value}"))
 }
 
 /// Returns the API's parameters.

@@ -3,13 +3,14 @@
 use std::io::{self, Write};
 
 use hookgate_config::units::{Moment, Period, flag};
-use hookgate_history::{Filter, Order, RemovedPeriod, State};
+use hookgate_history::{ACCOUNT_FIELD, Filter, Order, RemovedPeriod, State};
 use hookgate_process::clock::{Clock as _, SystemClock};
 
 use super::access::History;
 use super::{SourceFilter, only_tenant, trimmed};
 use crate::cli::admin_client::{AdminClientError, running_config};
 use crate::cli::api::OptionalApi;
+use crate::cli::api::accounts::account;
 
 /// The arguments that select events.
 #[derive(Debug, clap::Args)]
@@ -27,6 +28,9 @@ pub struct EventFilter {
     /// Only events with this ordering key, which may also be written as `parked list` prints it
     #[arg(long, value_parser = trimmed)]
     key: Option<String>,
+    /// Only events of this account, at a shared source
+    #[arg(long, value_parser = account)]
+    account: Option<String>,
     /// Only events in this state at any destination: queued, waiting, delivered, filtered, parked, dropped or rerouted
     #[arg(long)]
     pub state: Option<State>,
@@ -44,7 +48,7 @@ pub struct EventFilter {
     pub field: Vec<(String, String)>,
 }
 
-fn moment(text: &str) -> Result<Moment, &'static str> {
+pub(in crate::cli) fn moment(text: &str) -> Result<Moment, &'static str> {
     flag::time(text, SystemClock.wall_ms())
 }
 
@@ -97,6 +101,10 @@ impl EventFilter {
     pub(super) fn filter(&self, history: &mut History) -> Result<Filter, AdminClientError> {
         let period = Period::new(self.since, self.until);
         flag::warn(period.warning());
+        let account = self
+            .account
+            .clone()
+            .map(|id| (ACCOUNT_FIELD.to_owned(), id));
         Ok(Filter {
             kind: self.kind.clone(),
             id: self.id.clone(),
@@ -105,7 +113,7 @@ impl EventFilter {
             destination: self.full_destination(history)?,
             since: period.since,
             until: period.until,
-            fields: self.field.clone(),
+            fields: self.field.iter().cloned().chain(account).collect(),
             ..self.within.filter()
         })
     }

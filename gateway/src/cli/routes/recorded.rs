@@ -6,7 +6,9 @@ use std::sync::Arc;
 use hookgate_backend::MemoryPair;
 use hookgate_backend::delivery::{Delivery, Message};
 use hookgate_ingest::pipeline::{Gateway, Timing};
+use hookgate_ingest::tenants::{Bindings, Tenants};
 use hookgate_listeners::route;
+use hookgate_message::{Received, attribute};
 use hookgate_plugin_tools::vectors::{self, Vector};
 use hookgate_process::clock::{SharedClock, SystemClock};
 use hookgate_settings::LoadedConfig;
@@ -14,6 +16,7 @@ use hookgate_settings::LoadedConfig;
 use super::failed;
 use crate::cli::admin_client::{AdminClientError, runtime};
 use crate::cli::source::ConfiguredSources;
+use crate::cli::stored_tenants::holder_of;
 
 /// Returns the source and the request, if the vectors are exactly one recording.
 fn only_delivery(mut all: Vec<Vector>, now: u64) -> Option<(String, Delivery)> {
@@ -52,16 +55,30 @@ pub(super) fn message(
     };
     let sources = ConfiguredSources::new(loaded).map_err(failed)?;
     let source = sources.find(&name).map_err(failed)?;
-    let message = runtime()?.block_on(async {
-        let timing = Timing::default();
-        let backend = MemoryPair::new(&clock, timing.window);
-        let gateway = Gateway::new(backend, clock, Arc::default(), timing);
-        gateway.dry_run(&source, Arc::new(delivery)).await
-    });
-    match message {
-        Ok(message) => Ok((name, message)),
-        Err(reason) => Err(failed(format!(
-            "{name} would not queue this delivery: {reason}"
-        ))),
+    let delivery = Arc::new(delivery);
+    let build = |bindings| {
+        let message = runtime()?.block_on(async {
+            let timing = Timing::default();
+            let backend = MemoryPair::new(&clock, timing.window);
+            let gateway = Gateway::new(backend, Arc::clone(&clock), Arc::default(), timing);
+            gateway
+                .tenants
+                .store(Arc::new(Tenants::default().with_file_bindings(bindings)));
+            gateway.dry_run(&source, Arc::clone(&delivery)).await
+        });
+        message.map_err(|reason| failed(format!("{name} would not queue this delivery: {reason}")))
+    };
+    let mut message = build(Bindings::default())?;
+    if let Some(account) = Received::read(&message)
+        .ok()
+        .as_ref()
+        .and_then(Received::account)
+        && let Some(holder) = holder_of(loaded, &source, account)?
+    {
+        let mut bindings = Bindings::default();
+        bindings.set(&holder.tenant, Some(holder.bound_tenant(None, 0)));
+        message = build(bindings)?;
     }
+    let source = message.attribute(attribute::SOURCE).unwrap_or_default();
+    Ok((source.trim_start_matches('/').to_owned(), message))
 }

@@ -1,5 +1,6 @@
 //! Tests tenants that the management API defines, in the real program. This file contains the shared setup.
 
+mod accounts;
 mod commands;
 mod configuration;
 mod console;

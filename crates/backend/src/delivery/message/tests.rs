@@ -64,6 +64,8 @@ fn envelope<'a>(delivery: &'a Delivery, event: &'a Event, key: &'a EventKey) -> 
         event,
         key,
         group_id: "acme.gh.35129377",
+        recipient: None,
+        account: None,
         plugin: "github",
         plugin_version: "0.1.0",
         generation: 0,

@@ -12,7 +12,7 @@ use data_encoding::HEXLOWER;
 use hookgate_backend::Backend;
 use hookgate_backend::delivery::message::Flags;
 use hookgate_backend::delivery::{
-    Delivery, Event, EventId, EventKey, Fingerprint, Identity, Message, Ordering, Response,
+    Delivery, Event, EventId, EventKey, Fingerprint, Identity, Message, Name, Ordering, Response,
 };
 use hookgate_backend::store::ContentDigests;
 use hookgate_payloads::sha256_hex;
@@ -22,11 +22,11 @@ use tokio::time::Instant;
 use uuid::Uuid;
 
 use crate::pipeline::Gateway;
-use crate::pipeline::event::PendingEvent;
+use crate::pipeline::event::{PendingEvent, Recipient};
 use crate::spill::SourceNames;
 use crate::tenants::{
-    ClaimOutage, InFlightPolicy, NoEventId, RepeatPolicy, SameIdPolicy, Source, SourceHistory,
-    SourcePolicy, UnavailableSource,
+    BoundTenant, ClaimOutage, InFlightPolicy, NoEventId, RepeatPolicy, SameIdPolicy, Source,
+    SourceHistory, SourcePolicy, TenantQuota, UnavailableSource,
 };
 
 const MAGIC: &str = "hookgate-spill";
@@ -128,6 +128,23 @@ fn take_line(bytes: &mut Bytes) -> Result<Bytes, RecordFault> {
     ))
 }
 
+/// Returns the source that has the claims of a spill's events, and their recipient if that source is shared.
+fn owner_and_recipient(
+    (tenant, source): SourceNames,
+    quota: &Arc<TenantQuota>,
+) -> (SourceNames, Option<Recipient>) {
+    let Some(owner) = Name::split_shared(source.as_str()) else {
+        return ((tenant, source), None);
+    };
+    let tenant = Arc::new(BoundTenant {
+        name: tenant,
+        quota: Arc::clone(quota),
+        version: 0,
+        accounts: Arc::default(),
+    });
+    (owner, Some(Recipient { tenant, source }))
+}
+
 impl SpillRecord {
     pub(super) fn decode(mut bytes: Bytes) -> Result<Self, RecordFault> {
         let line = take_line(&mut bytes)?;
@@ -179,7 +196,7 @@ impl SpillRecord {
     /// Rebuilds the event as it was before its claim. Its tenant's current limits apply.
     pub(super) fn into_event(
         self,
-        (tenant, name): SourceNames,
+        names: SourceNames,
         gateway: &Gateway<impl Backend>,
     ) -> Option<PendingEvent> {
         let fingerprint = Fingerprint(
@@ -193,19 +210,23 @@ impl SpillRecord {
             id if self.is_distinct => Identity::Distinct(id, fingerprint),
             id => Identity::Id(id),
         };
+        let quota = gateway
+            .tenants
+            .load()
+            .quota(&names.0)
+            .cloned()
+            .unwrap_or_default();
+        let ((tenant, name), recipient) = owner_and_recipient(names, &quota);
         let mut pending = PendingEvent {
             key: EventKey::new(tenant.clone(), name.clone(), identity),
+            account: None,
+            recipient,
             source: Arc::new(Source {
                 state: Err(UnavailableSource {
                     reason: String::new(),
                 }),
                 policy: self.policy(gateway.timing.lease_floor()),
-                quota: gateway
-                    .tenants
-                    .load()
-                    .quota(&tenant)
-                    .cloned()
-                    .unwrap_or_default(),
+                quota,
                 metrics: gateway.telemetry.source(&tenant, &name),
                 tenant_version: 0.into(),
                 tenant,

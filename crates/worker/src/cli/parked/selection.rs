@@ -70,7 +70,7 @@ fn removes(kind: CommandKind) -> bool {
 /// Returns the ordering key in a key of the form `TENANT.SOURCE.ORDERING_KEY`.
 fn ordering_key(key: &str) -> Option<&str> {
     let mut parts = key.splitn(3, '.');
-    Name::new(parts.next()?).and(Name::new(parts.next()?))?;
+    Name::new(parts.next()?).and(Name::of_source(parts.next()?))?;
     parts.next()
 }
 

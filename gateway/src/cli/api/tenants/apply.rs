@@ -24,7 +24,7 @@ const MAX_FILE: u64 = 256 << 20;
 pub struct ApplyArgs {
     /// A file in the format of `tenants export`, or - for standard input
     file: PathBuf,
-    /// Also delete the sources, destinations, routes, limits and routing that the file lacks, within the tenants that it names
+    /// Also delete the sources, destinations, routes, accounts, limits and routing that the file lacks, within the tenants that it names
     #[arg(long)]
     prune: bool,
     /// Only print and validate the changes
@@ -75,7 +75,7 @@ impl ApplyArgs {
             progress.advance(err);
         }
         // A destination that still has a backlog must not hold up the changes of other tenants.
-        changes.sort_by_key(|change| change.stage == Stage::DeletedDestination);
+        changes.sort_by_key(|change| change.stage.max(Stage::Activation));
         Ok((changes, unlisted))
     }
 }

@@ -5,7 +5,7 @@ use std::io::Write;
 use http::StatusCode;
 use serde_json::{Value, json};
 
-use super::file::{self, COLLECTIONS, OWN_FIELDS, TABLES};
+use super::file::{self, ACCOUNTS, COLLECTIONS, OWN_FIELDS, TABLES};
 use super::progress::StepCounter;
 use super::secrets;
 use crate::cli::admin_client::AdminClientError;
@@ -61,6 +61,17 @@ pub(super) fn read_tenant(client: &ApiClient, name: &str) -> Result<Value, Admin
         for item in body["items"].as_array().into_iter().flatten() {
             let object = item["name"].as_str().unwrap_or_default();
             tenant[collection][object] = item["settings"].clone();
+        }
+    }
+    let listed = match client.list(&format!("{path}/{ACCOUNTS}"), None) {
+        // Release 0.3.0 has no accounts.
+        Err(AdminClientError::Api(status, _)) if status == StatusCode::NOT_FOUND => Value::Null,
+        other => other?,
+    };
+    for item in listed["items"].as_array().into_iter().flatten() {
+        match &mut tenant[ACCOUNTS][item["source"].as_str().unwrap_or_default()] {
+            Value::Array(accounts) => accounts.push(item["account"].clone()),
+            unset => *unset = json!([item["account"]]),
         }
     }
     Ok(tenant)

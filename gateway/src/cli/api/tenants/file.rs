@@ -1,8 +1,9 @@
 //! Reads and writes the file of `tenants export` and `tenants apply`.
 //!
-//! In memory, a tenant is a JSON object with its own fields, the [`TABLES`], and the [`COLLECTIONS`] of named objects.
+//! In memory, a tenant is a JSON object with its own fields, the [`TABLES`], the [`COLLECTIONS`] of named objects, and
+//! its [`ACCOUNTS`].
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::sync::LazyLock;
 
@@ -11,7 +12,7 @@ use hookgate_config::problem::{KeyPath, nearest};
 use hookgate_control::RoutingSettings;
 use hookgate_message::escape;
 use hookgate_plugin_host::file::json_text;
-use hookgate_schema::{DestinationSettings, Limits, RouteSettings, SourceSettings};
+use hookgate_schema::{DestinationSettings, Limits, RouteSettings, SourceSettings, WrittenAccount};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value, json};
@@ -21,6 +22,9 @@ pub(super) const TABLES: [&str; 2] = ["limits", "routing"];
 
 /// The kinds of named objects.
 pub(super) const COLLECTIONS: [&str; 3] = ["sources", "destinations", "routes"];
+
+/// The table with a sorted list of accounts for each shared source.
+pub(super) const ACCOUNTS: &str = "accounts";
 
 /// The fields of the tenant itself, such as `state`. `inherit` is an instruction, not a setting.
 pub(super) static OWN_FIELDS: LazyLock<Vec<String>> = LazyLock::new(|| {
@@ -104,7 +108,7 @@ pub(super) fn to_toml(tenants: &Value) -> String {
             .map(|(field, value)| (field.clone(), value.clone()))
             .collect();
         section(&name, &own);
-        for table in TABLES {
+        for table in TABLES.into_iter().chain([ACCOUNTS]) {
             if let Some(settings) = tenant.get(table) {
                 section(&format!("{name}.{table}"), settings);
             }
@@ -206,6 +210,7 @@ fn tenant(path: &str, table: &Value) -> Result<Value, String> {
         "sources" => named(path, value, normalize::<SourceSettings>),
         "destinations" => named(path, value, normalize::<DestinationSettings>),
         "routes" => named(path, value, normalize::<RouteSettings>),
+        ACCOUNTS => map_table(path, value, accounts),
         _ if OWN_FIELDS.iter().any(|field| field == name) => {
             // The API trims text.
             let trimmed = value.as_str().map(str::trim);
@@ -213,10 +218,30 @@ fn tenant(path: &str, table: &Value) -> Result<Value, String> {
         }
         _ => {
             let own = OWN_FIELDS.iter().map(String::as_str);
-            let hint = nearest(name, "valid keys", own.chain(TABLES).chain(COLLECTIONS));
+            let hint = nearest(
+                name,
+                "valid keys",
+                own.chain(TABLES).chain(COLLECTIONS).chain([ACCOUNTS]),
+            );
             Err(format!("{path}: unknown key\nhint: {hint}"))
         }
     })
+}
+
+/// Converts the accounts of one source.
+fn accounts(path: &str, source: &str, list: &Value) -> Result<Value, String> {
+    if !source
+        .split_once('/')
+        .is_some_and(|(owner, name)| is_bare(owner) && is_bare(name))
+    {
+        return Err(format!(
+            "{path}: the key must name a source\nhint: write it as \"TENANT/SOURCE\""
+        ));
+    }
+    let written: Vec<WrittenAccount> = serde_json::from_value(list.clone())
+        .map_err(|_| format!("{path}: the value must be a list of accounts"))?;
+    let ids: Result<BTreeSet<_>, _> = written.iter().map(WrittenAccount::parse).collect();
+    Ok(json!(ids.map_err(|error| format!("{path}: {error}"))?))
 }
 
 /// Converts settings as the API does, so that a value that it stores in another form is no difference. The keys are

@@ -5,8 +5,9 @@ use std::path::Path;
 
 use serde_json::{Value, json};
 
-use super::file::{COLLECTIONS, OWN_FIELDS, TABLES, entries, flatten};
+use super::file::{ACCOUNTS, COLLECTIONS, OWN_FIELDS, TABLES, entries, flatten};
 use super::secrets;
+use crate::cli::api::encode;
 
 /// The place of a change among those of its tenant.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -28,6 +29,10 @@ pub(super) enum Stage {
     /// Ends the pause of [`Self::Hold`].
     Release,
     Activation,
+    /// This and the later stages follow the earlier ones of all tenants. An account may move between two tenants, and its
+    /// source may belong to a third.
+    UnboundAccount,
+    BoundAccount,
     DeletedDestination,
 }
 
@@ -110,6 +115,7 @@ impl<'a> TenantPlan<'a> {
             plan.compare_listed(collection, directory)?;
             plan.compare_unlisted(collection, prunes)?;
         }
+        plan.compare_accounts(prunes);
         plan.compare_own_fields();
         plan.add_notes();
         plan.changes.sort_by_key(|change| change.stage);
@@ -136,9 +142,7 @@ impl<'a> TenantPlan<'a> {
             before: before.clone(),
             after: after.clone(),
             fields: differences(&old, &new),
-            is_checkable: has_tenant
-                && !needs_new_destination
-                && stage != Stage::DeletedDestination,
+            is_checkable: has_tenant && !needs_new_destination && stage < Stage::BoundAccount,
         });
     }
 
@@ -235,6 +239,38 @@ impl<'a> TenantPlan<'a> {
             self.add(stage, &[collection, name.as_str()], before, &Value::Null);
         }
         Ok(())
+    }
+
+    fn compare_accounts(&mut self, prunes: bool) {
+        let paths = |tenant: &Value| -> BTreeSet<String> {
+            let by_source = entries(&tenant[ACCOUNTS]).map(|(source, accounts)| {
+                let ids = accounts.as_array().into_iter().flatten();
+                ids.filter_map(move |id| Some(format!("{source}/{}", encode(id.as_str()?))))
+            });
+            by_source.flatten().collect()
+        };
+        let (wanted, current) = (paths(self.wanted), paths(self.current));
+        for path in wanted.difference(&current) {
+            self.add(
+                Stage::BoundAccount,
+                &[ACCOUNTS, path],
+                &Value::Null,
+                &json!({}),
+            );
+        }
+        for path in current.difference(&wanted) {
+            if prunes {
+                self.add(
+                    Stage::UnboundAccount,
+                    &[ACCOUNTS, path],
+                    &json!({}),
+                    &Value::Null,
+                );
+            } else {
+                self.unlisted
+                    .push(format!("tenants/{}/{ACCOUNTS}/{path}", self.name));
+            }
+        }
     }
 
     /// A field that the file omits keeps its value, as in the API. The changes of the routes must be known.

@@ -114,6 +114,11 @@ fn filter(tenant: Option<String>, filter: &api::EventFilter) -> Result<Filter> {
     let until = time("until")?.map(|time| time.0);
     let fields = conditions["field"].as_str().unwrap_or_default().lines();
     let fields = fields.filter_map(|field| field.split_once('='));
+    let fields = fields.chain(
+        conditions["account"]
+            .as_str()
+            .map(|id| (hookgate_history::ACCOUNT_FIELD, id)),
+    );
     Ok(Filter {
         tenant,
         since,

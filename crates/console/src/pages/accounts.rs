@@ -1,0 +1,311 @@
+//! Lists the bound and the unbound accounts of shared sources, binds them, and replays their earlier events.
+
+use std::sync::Arc;
+
+use axum::http::Method;
+use hookgate_control::{Account, EarlierEvents, Finding, Replay, UnboundAccount};
+use maud::{Markup, html};
+use serde_json::json;
+
+use super::page_of;
+use crate::client::{ApiCall, Problem, Result};
+use crate::model::List;
+use crate::view::components::{action_button, confirmation, empty, field, notice, pager, table};
+use crate::view::form::finding;
+use crate::view::format::{ago, count};
+use crate::view::layout::{Page, Reply};
+use crate::visit::{Visit, link, segment, with_query};
+
+const UNBIND_QUESTION: &str =
+    "The account's later events go to the source's owner. The tenant keeps the earlier ones.";
+
+/// The account that a request's fields name.
+struct NamedAccount<'a> {
+    tenant: &'a str,
+    /// The source as `OWNER/SOURCE`.
+    source: &'a str,
+    account: &'a str,
+}
+
+impl<'a> NamedAccount<'a> {
+    fn read(visit: &'a Visit) -> Result<Self> {
+        let required = |name| {
+            let value = visit.fields.get(name);
+            value.ok_or_else(|| Problem::invalid(name, "this field is required"))
+        };
+        let named = Self {
+            tenant: match (visit.fields.get("tenant"), &visit.tenant) {
+                (None, Some(tenant)) => tenant,
+                _ => required("tenant")?,
+            },
+            source: required("source")?,
+            account: required("account")?,
+        };
+        if !named.source.contains('/') {
+            return Err(Problem::invalid(
+                "source",
+                "write the source as tenant/source",
+            ));
+        }
+        Ok(named)
+    }
+
+    /// Returns the API's path.
+    fn path(&self) -> String {
+        let (owner, source) = self.source.split_once('/').unwrap_or_default();
+        let [tenant, owner, source, account] =
+            [self.tenant, owner, source, self.account].map(segment);
+        format!("/tenants/{tenant}/accounts/{owner}/{source}/{account}")
+    }
+
+    fn fields(&self) -> [(&'static str, &'a str); 2] {
+        [("source", self.source), ("account", self.account)]
+    }
+
+    fn replay_url(&self) -> String {
+        with_query(&link(Some(self.tenant), "/accounts/replay"), &self.fields())
+    }
+}
+
+fn events_url(tenant: &str, source: &str, account: &str) -> String {
+    with_query(
+        &link(Some(tenant), "/events"),
+        &[("source", source), ("account", account)],
+    )
+}
+
+/// Returns the part of a tenant's sources page about its accounts, if it has any.
+pub(super) async fn shared_sources(visit: &Visit) -> Result<Option<Markup>> {
+    let accounts: List<Account> = visit.get(&page_of(visit, "/accounts", &[])).await?;
+    Ok((!accounts.items.is_empty()).then(|| {
+        html! {
+            h2 { "Shared sources" }
+            div.card.flush { (bound_rows(visit, &accounts.items, false)) }
+            (pager(visit, "/sources", &[], accounts.next.as_deref()))
+        }
+    }))
+}
+
+fn bound_rows(visit: &Visit, accounts: &[Account], can_edit: bool) -> Markup {
+    let tenant = visit.tenant.as_deref().unwrap_or_default();
+    let row = |bound: &Account| {
+        let named = NamedAccount {
+            tenant,
+            source: &bound.source,
+            account: &bound.account,
+        };
+        let unbind = action_button(
+            &visit.link("/accounts"),
+            "unbind",
+            "Unbind the account",
+            "danger",
+            &named.fields(),
+        );
+        html! {
+            tr {
+                td.clip.mono { a href=(events_url(tenant, &bound.source_name, &bound.account)) { bdi { (bound.account) } } }
+                td data-label="Source" { (bound.source) }
+                td.mono data-label="Name in routes" { (bound.source_name) }
+                @if visit.is_admin() {
+                    td { div.actions {
+                        a.button href=(named.replay_url()) { "Earlier events" }
+                        @if can_edit { (confirmation("Unbind", UNBIND_QUESTION, unbind)) }
+                    } }
+                }
+            }
+        }
+    };
+    let headings = ["Account", "Source", "Name in routes", "Actions"];
+    let headings = &headings[..if visit.is_admin() { 4 } else { 3 }];
+    table(
+        headings,
+        html! { @for account in accounts { (row(account)) } },
+    )
+}
+
+fn unbound_rows(visit: &Visit, accounts: &[UnboundAccount]) -> Markup {
+    let row = |unbound: &UnboundAccount| {
+        let (owner, source) = unbound.source.split_once('/').unwrap_or_default();
+        html! {
+            tr {
+                td.clip.mono { a href=(events_url(owner, source, &unbound.account)) { bdi { (unbound.account) } } }
+                td data-label="Source" { (unbound.source) }
+                td data-label="Last event" { (ago(Some(unbound.last_event_at), visit.now)) }
+                @if visit.is_admin() {
+                    td.wide { form.row method="post" action=(visit.link("/accounts")) {
+                        input type="hidden" name="source" value=(unbound.source);
+                        input type="hidden" name="account" value=(unbound.account);
+                        input type="text" name="tenant" required placeholder="Tenant" autocomplete="off" autocapitalize="none"
+                            spellcheck="false" aria-label={ "Tenant for the account " (unbound.account) };
+                        button.button name="action" value="bind" { "Bind" }
+                    } }
+                }
+            }
+        }
+    };
+    let headings = ["Account", "Source", "Last event", "Bind to"];
+    let headings = &headings[..if visit.is_admin() { 4 } else { 3 }];
+    table(
+        headings,
+        html! { @for account in accounts { (row(account)) } },
+    )
+}
+
+fn bind_form(visit: &Visit) -> Markup {
+    html! {
+        form.card.stack method="post" action=(visit.link("/accounts")) {
+            h2 { "Bind an account" }
+            @if visit.tenant.is_none() { (field(visit, "tenant", "Tenant", "acme")) }
+            (field(visit, "source", "Shared source", "platform/github"))
+            (field(visit, "account", "Account", "The provider's id"))
+            div.actions { button.button.primary name="action" value="bind" { "Bind the account" } }
+        }
+    }
+}
+
+async fn of_tenant(visit: &Visit) -> Result<Markup> {
+    let accounts: List<Account> = visit.get(&page_of(visit, "/accounts", &[])).await?;
+    let can_edit = visit.is_admin() && visit.can_edit().await;
+    Ok(html! {
+        div.card.flush {
+            @if accounts.items.is_empty() {
+                (empty("No account is bound to this tenant", "An account is a customer's installation of your app. Its events arrive at a shared source, and belong to the tenant that it is bound to."))
+            } @else {
+                (bound_rows(visit, &accounts.items, can_edit))
+            }
+        }
+        (pager(visit, "/accounts", &[], accounts.next.as_deref()))
+        @if can_edit { (bind_form(visit)) }
+    })
+}
+
+async fn unbound(visit: &Visit) -> Markup {
+    let accounts: Result<List<UnboundAccount>> =
+        visit.get(&page_of(visit, "/unbound-accounts", &[])).await;
+    html! {
+        @match &accounts {
+            Err(problem) => (problem),
+            Ok(accounts) => {
+                div.card.flush {
+                    @if accounts.items.is_empty() {
+                        (empty("There are no unbound accounts", "An account appears here when it sends an event to a shared source before it is bound to a tenant."))
+                    } @else {
+                        (unbound_rows(visit, &accounts.items))
+                    }
+                }
+                (pager(visit, "/accounts", &[], accounts.next.as_deref()))
+            }
+        }
+        @if visit.is_admin() { (bind_form(visit)) }
+    }
+}
+
+/// `problem` is the reason why a change has just been rejected.
+async fn list_page(visit: &Visit, problem: Option<&Problem>) -> Result<Reply> {
+    let messages = html! { @if let Some(problem) = problem { (problem) } };
+    let page = match visit.tenant {
+        Some(_) => {
+            let all = html! { @if visit.is_operator() { a.button href=(link(None, "/accounts")) { "Unbound accounts" } } };
+            Page::new("Accounts", html! { (messages) (of_tenant(visit).await?) }).with_actions(all)
+        }
+        None => Page::new(
+            "Unbound accounts",
+            html! { (messages) (unbound(visit).await) },
+        ),
+    };
+    page.with_problem(problem).into()
+}
+
+pub(crate) async fn list(visit: Arc<Visit>) -> Result<Reply> {
+    list_page(&visit, None).await
+}
+
+async fn apply(visit: &Visit) -> Result<Reply> {
+    let named = NamedAccount::read(visit)?;
+    let accounts_url = link(Some(named.tenant), "/accounts");
+    if visit.fields.get("action") == Some("unbind") {
+        let call = ApiCall::new(Method::DELETE, &named.path());
+        visit.client.send::<Option<Vec<Finding>>>(call).await?;
+        return Ok(Reply::Redirect(accounts_url));
+    }
+    let call = ApiCall::new(Method::PUT, &named.path());
+    let (bound, _): (Account, _) = visit.client.send(call).await?;
+    if !bound.warnings.is_empty() {
+        return offer_replay(visit, &named, &bound.warnings).await;
+    }
+    Ok(Reply::Redirect(match bound.earlier_events {
+        Some(1..) => named.replay_url(),
+        _ => accounts_url,
+    }))
+}
+
+pub(crate) async fn change(visit: Arc<Visit>) -> Result<Reply> {
+    match apply(&visit).await {
+        Err(problem) => list_page(&visit, Some(&problem)).await,
+        reply => reply,
+    }
+}
+
+fn replay_form(named: &NamedAccount<'_>, earlier: &EarlierEvents) -> Markup {
+    let events = earlier.events - earlier.without_body;
+    html! {
+        @if earlier.without_body > 0 {
+            (notice("warn", &format!("{} cannot be sent", count(earlier.without_body, "event")), Some("the history has no payload for them")))
+        }
+        @if !earlier.is_complete {
+            (notice("warn", "there are too many events for one replay", Some("replay them in parts with the command hookgate accounts replay")))
+        } @else if events == 0 {
+            div.card.flush { (empty("There are no earlier events", "The source's owner has no events of this account in the history.")) }
+        } @else {
+            form.card.stack method="post" action=(link(Some(named.tenant), "/accounts/replay")) {
+                @for (name, value) in named.fields() { input type="hidden" name=(name) value=(value); }
+                p { "The source's owner received " (count(events, "event")) " while the account was unbound. A replay adds them to the tenant's history, and sends them by its routes." }
+                label.check {
+                    input type="checkbox" name="new_key" value="1";
+                    span { "Use new idempotency keys, so that an application that has had the events processes them again" }
+                }
+                div.actions { button.button.primary { "Replay " (count(events, "event")) } }
+            }
+        }
+    }
+}
+
+async fn offer_replay(
+    visit: &Visit,
+    named: &NamedAccount<'_>,
+    warnings: &[Finding],
+) -> Result<Reply> {
+    let call = ApiCall::new(
+        Method::POST,
+        &format!("{}/replay?dry_run=true", named.path()),
+    );
+    let earlier: Result<(EarlierEvents, _)> = visit.client.send(call.with_json(&json!({}))).await;
+    if let Err(problem) = &earlier
+        && warnings.is_empty()
+    {
+        return Err(problem.clone());
+    }
+    let body = html! {
+        div.introduction { p { "The account " code { bdi { (named.account) } } " of " (named.source) " is bound to " (named.tenant) "." } }
+        @for warning in warnings { (finding("warn", warning)) }
+        @if let Ok((earlier, _)) = &earlier { (replay_form(named, earlier)) }
+    };
+    let back =
+        html! { a.button href=(link(Some(named.tenant), "/accounts")) { "The tenant's accounts" } };
+    Page::new("Earlier events", body).with_actions(back).into()
+}
+
+pub(crate) async fn show_replay(visit: Arc<Visit>) -> Result<Reply> {
+    offer_replay(&visit, &NamedAccount::read(&visit)?, &[]).await
+}
+
+pub(crate) async fn replay(visit: Arc<Visit>) -> Result<Reply> {
+    let named = NamedAccount::read(&visit)?;
+    let settings = json!({ "new_key": visit.fields.get("new_key").is_some() });
+    let call = ApiCall::new(Method::POST, &format!("{}/replay", named.path()));
+    let (job, _): (Replay, _) = visit.client.send(call.with_json(&settings)).await?;
+    Ok(Reply::Redirect(link(
+        Some(named.tenant),
+        &format!("/replays/{}", job.id),
+    )))
+}

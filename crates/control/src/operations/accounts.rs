@@ -1,0 +1,403 @@
+//! Binds the accounts of shared sources to tenants, and replays the events that arrived before a binding.
+
+use std::collections::HashSet;
+
+use hookgate_config::problem::KeyPath;
+use hookgate_history::{AccountEvents, HistoryStore, MAX_PAGE, Order, ReplayRequest, SeenAccount};
+use hookgate_message::Name;
+use hookgate_schema::api::Timestamp;
+use hookgate_schema::parse_account;
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use super::Control;
+use super::call::{Call, ManagedBy, Outcome};
+use super::replays::{RATE, Replay, TenantReplays};
+use super::scope::TenantScope;
+use super::tenants::Edit;
+use crate::model::document::{TenantConfig, TenantDocument};
+use crate::problem::{ApiError, ApiResult, Finding};
+use crate::store::accounts::account_key;
+
+/// The maximum number of events that one request copies to a tenant.
+const MAX_EARLIER_EVENTS: u64 = 10_000;
+
+/// The time in milliseconds after a binding within which every gateway applies it, and records its earlier events.
+const SETTLE: u64 = 3000;
+
+/// An account that is bound to a tenant.
+#[derive(Debug, Clone, Serialize, Deserialize, ToSchema)]
+pub struct Account {
+    /// The shared source, as `OWNER/SOURCE`.
+    pub source: String,
+    /// The provider's id of the account.
+    pub account: String,
+    /// The source's name in the tenant's routes and events.
+    pub source_name: String,
+    /// After a binding: the number of the account's events that the owner has, as far as the history can tell at once.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub earlier_events: Option<u64>,
+    /// After a binding: the problems that did not prevent it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<Finding>,
+}
+
+impl Account {
+    fn new(tenant: &str, source: &str, account: &str) -> Self {
+        Self {
+            source: source.to_owned(),
+            account: account.to_owned(),
+            source_name: match source.split_once('/') {
+                Some((owner, name)) if owner == tenant => name.to_owned(),
+                _ => source.replace('/', "_"),
+            },
+            earlier_events: None,
+            warnings: Vec::new(),
+        }
+    }
+
+    /// Returns the cursor of the accounts that follow this one.
+    pub(crate) fn cursor(&self) -> String {
+        account_key(&self.source, &self.account)
+    }
+}
+
+/// An account that has sent events, but belongs to no tenant.
+#[derive(Debug, Clone, Serialize, Deserialize, ToSchema)]
+pub struct UnboundAccount {
+    /// The shared source, as `OWNER/SOURCE`.
+    pub source: String,
+    /// The provider's id of the account.
+    pub account: String,
+    /// The time of its latest event.
+    pub last_event_at: Timestamp,
+}
+
+impl UnboundAccount {
+    pub(crate) fn cursor(&self) -> String {
+        format!(
+            "{}/{}",
+            self.last_event_at.0,
+            account_key(&self.source, &self.account)
+        )
+    }
+}
+
+/// The events of an account that the owner of its source has.
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+pub struct EarlierEvents {
+    /// Their number.
+    pub events: u64,
+    /// The number of them that cannot be replayed, because their bodies are not stored.
+    pub without_body: u64,
+    /// False if there are more than the 10000 that one request can replay.
+    pub is_complete: bool,
+}
+
+/// A request to replay an account's earlier events.
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct AccountReplaySettings {
+    /// The earliest time of arrival.
+    since: Option<Timestamp>,
+    /// The time before which the events arrived.
+    until: Option<Timestamp>,
+    /// Whether the events get new idempotency keys, so that an application that has had them as the owner's processes them again.
+    new_key: Option<bool>,
+    /// A note that is stored with the job.
+    reason: Option<String>,
+}
+
+/// The account in a request's path.
+#[derive(Clone)]
+pub(crate) struct AccountPath {
+    pub tenant: String,
+    /// The source as `OWNER/SOURCE`.
+    source: String,
+    events: AccountEvents,
+}
+
+impl AccountPath {
+    pub fn new(tenant: String, (owner, source): (&str, &str), account: String) -> ApiResult<Self> {
+        let names = Name::new(owner).zip(Name::new(source));
+        let (owner, source) = names.ok_or_else(|| ApiError::not_found("source"))?;
+        let account = parse_account(account)
+            .map_err(|error| ApiError::invalid("account", error.to_string()))?;
+        Ok(Self {
+            tenant,
+            source: format!("{owner}/{source}"),
+            events: AccountEvents {
+                owner,
+                source,
+                account,
+                since: None,
+                until: None,
+            },
+        })
+    }
+
+    fn account(&self) -> Account {
+        Account::new(&self.tenant, &self.source, &self.events.account)
+    }
+
+    fn find_in(&self, document: &TenantDocument) -> Option<Account> {
+        document
+            .has_account(&self.source, &self.events.account)
+            .then(|| self.account())
+    }
+
+    fn audit_object(&self) -> String {
+        format!(
+            "tenants/{}/accounts/{}/{}",
+            self.tenant, self.source, self.events.account
+        )
+    }
+
+    fn selection(&self, settings: &AccountReplaySettings) -> AccountEvents {
+        AccountEvents {
+            since: settings.since.map(|time| time.0),
+            until: settings.until.map(|time| time.0),
+            ..self.events.clone()
+        }
+    }
+
+    /// Counts the account's events at the owner. The owner itself has no others.
+    pub fn count_earlier(
+        &self,
+        store: &mut HistoryStore,
+        settings: Option<&AccountReplaySettings>,
+    ) -> ApiResult<EarlierEvents> {
+        let filter = settings
+            .map_or(self.events.clone(), |settings| self.selection(settings))
+            .originals();
+        let mut earlier = EarlierEvents {
+            events: 0,
+            without_body: 0,
+            is_complete: self.tenant == self.events.owner.as_str(),
+        };
+        let mut after = None;
+        while !earlier.is_complete && earlier.events < MAX_EARLIER_EVENTS {
+            let page = store.search(&filter, Order::OldestFirst, after, MAX_PAGE)?;
+            let keys: Vec<_> = page.events.iter().map(|event| event.delivery).collect();
+            earlier.events += keys.len() as u64;
+            earlier.without_body += (keys.len() - store.count_payloads(&keys)?) as u64;
+            earlier.is_complete = page.next.is_none();
+            after = page.next;
+        }
+        Ok(earlier)
+    }
+
+    /// Copies the account's events from the owner to the tenant, and creates the job that sends the copies.
+    pub fn replay(
+        &self,
+        store: &mut HistoryStore,
+        scope: &TenantScope,
+        settings: AccountReplaySettings,
+        now: u64,
+    ) -> ApiResult<Replay> {
+        let earlier = self.count_earlier(store, Some(&settings))?;
+        if !earlier.is_complete {
+            return Err(ApiError::conflict(format!(
+                "the account has more than {MAX_EARLIER_EVENTS} earlier events\nhint: replay them in parts, with `since` and `until`"
+            )));
+        }
+        if earlier.events == earlier.without_body {
+            return Err(ApiError::conflict(
+                "the history has no earlier events of this account with their bodies",
+            ));
+        }
+        let events = self.selection(&settings);
+        let (who, reason) = scope.signature(settings.reason)?;
+        store.copy_to_tenant(&events, &self.tenant, now)?;
+        let filter = events.copies(&self.tenant);
+        let newest = store
+            .search(&filter, Order::NewestFirst, None, 1)?
+            .events
+            .pop();
+        TenantReplays { store, scope, now }.create(&ReplayRequest {
+            filter,
+            arrived_before: newest.map_or(0, |event| event.received_at + 1),
+            rate: RATE,
+            new_key: settings.new_key == Some(true),
+            who,
+            reason,
+            ..ReplayRequest::default()
+        })
+    }
+}
+
+impl Control {
+    /// Returns up to `limit` of a tenant's accounts that follow a cursor.
+    pub fn list_accounts(
+        &self,
+        tenant: &str,
+        after: &str,
+        limit: usize,
+    ) -> ApiResult<Vec<Account>> {
+        let (document, _) = self.document(tenant)?;
+        let slash = after.match_indices('/').nth(1).map_or(0, |(at, _)| at);
+        let after = (&after[..slash], after.get(slash + 1..).unwrap_or_default());
+        let accounts = document.all_accounts().filter(|account| *account > after);
+        Ok(accounts
+            .take(limit)
+            .map(|(source, account)| Account::new(tenant, source, account))
+            .collect())
+    }
+
+    pub fn get_account(&self, path: &AccountPath) -> ApiResult<Outcome<Account>> {
+        let (document, managed_by) = self.document(&path.tenant)?;
+        let account = path
+            .find_in(&document)
+            .ok_or_else(|| ApiError::not_found("account"))?;
+        Ok(Outcome::new(account, managed_by))
+    }
+
+    /// Returns the plugin of the source `OWNER/SOURCE`. Fails unless the source is shared.
+    fn shared_plugin(&self, source: &str) -> ApiResult<String> {
+        let (owner, name) = source.split_once('/').unwrap_or_default();
+        let found = match self.host.settings().file_tenants.get(owner) {
+            // A tenant of the file may have many accounts, which need not be copied.
+            Some(document) => document.sources.get(name).cloned(),
+            None => match self.document(owner) {
+                Err(error) if error.status().is_client_error() => None,
+                other => other?.0.sources.remove(name),
+            },
+        };
+        let settings = found.ok_or_else(|| ApiError::not_found("source"))?;
+        if settings
+            .account
+            .is_none_or(|account| account.trim().is_empty())
+        {
+            return Err(ApiError::conflict(
+                "the source is not shared\nhint: set its `account` first",
+            ));
+        }
+        Ok(settings.plugin.unwrap_or_default())
+    }
+
+    /// Lets the host check a tenant's routes against its shared sources.
+    pub(super) fn with_shared_plugins(&self, mut config: TenantConfig) -> TenantConfig {
+        let sources = config.accounts.keys();
+        config.shared_plugins = sources
+            .filter_map(|source| Some((source.clone(), self.shared_plugin(source).ok()?)))
+            .collect();
+        config
+    }
+
+    /// Fails if an account belongs to a tenant.
+    fn check_unbound(&self, path: &AccountPath) -> ApiResult<()> {
+        let settings = self.host.settings();
+        let mut in_file = settings.file_tenants.iter();
+        let holder = match in_file.find(|(_, document)| path.find_in(document).is_some()) {
+            Some((name, _)) => Some(name.clone()),
+            None => self.with_store(|store| store.tenant_of_account(&path.account().cursor()))?,
+        };
+        match holder.filter(|holder| *holder != path.tenant) {
+            Some(holder) => Err(ApiError::conflict(format!(
+                "the account is bound to the tenant `{holder}`\nhint: unbind it there first"
+            ))),
+            None => Ok(()),
+        }
+    }
+
+    pub fn bind_account(&self, call: &Call, path: &AccountPath) -> ApiResult<Outcome<Account>> {
+        self.edit(call, &path.tenant, |document| {
+            let before = path.find_in(document);
+            call.check(before.as_ref())?;
+            self.shared_plugin(&path.source)?;
+            self.check_unbound(path)?;
+            let accounts = document.accounts.entry(path.source.clone()).or_default();
+            accounts.insert(path.events.account.clone());
+            Ok(Edit {
+                outcome: Outcome {
+                    is_new: before.is_none(),
+                    ..Outcome::new(path.account(), ManagedBy::Api)
+                },
+                audit: self.audit(
+                    &call.actor,
+                    "create",
+                    Some(&path.tenant),
+                    path.audit_object(),
+                ),
+                checked: Some(KeyPath::new(&["accounts", &path.source])),
+            })
+        })
+    }
+
+    pub fn unbind_account(&self, call: &Call, path: &AccountPath) -> ApiResult<Outcome<()>> {
+        self.edit(call, &path.tenant, |document| {
+            let before = path
+                .find_in(document)
+                .ok_or_else(|| ApiError::not_found("account"))?;
+            call.check(Some(&before))?;
+            if let Some(accounts) = document.accounts.get_mut(&path.source) {
+                accounts.remove(&path.events.account);
+            }
+            document.accounts.retain(|_, accounts| !accounts.is_empty());
+            Ok(Edit {
+                outcome: Outcome::new((), ManagedBy::Api),
+                audit: self.audit(
+                    &call.actor,
+                    "delete",
+                    Some(&path.tenant),
+                    path.audit_object(),
+                ),
+                checked: None,
+            })
+        })
+    }
+
+    /// Returns the milliseconds for which a gateway may still give an account's events to the owner. Fails unless it is bound.
+    pub fn time_to_settle(&self, path: &AccountPath) -> ApiResult<u64> {
+        self.get_account(path)?;
+        let changed_at = self.get_tenant(&path.tenant)?.value.updated_at;
+        let settled_at = changed_at.map_or(0, |time| time.0 + SETTLE);
+        Ok(settled_at.saturating_sub(self.clock.wall_ms()).min(SETTLE))
+    }
+
+    /// Returns up to `limit` of the `seen` accounts that are not bound and follow a cursor, with the latest event first.
+    pub fn unbound_accounts(
+        &self,
+        seen: Vec<SeenAccount>,
+        after: Option<&str>,
+        limit: usize,
+    ) -> ApiResult<Vec<UnboundAccount>> {
+        let parse = |cursor: &str| {
+            let (time, key) = cursor.split_once('/')?;
+            Some((time.parse::<u64>().ok()?, key.to_owned()))
+        };
+        let after = after.map(|cursor| parse(cursor).ok_or_else(ApiError::invalid_cursor));
+        let after = after.transpose()?;
+        if seen.is_empty() {
+            return Ok(Vec::new());
+        }
+        let in_api = self.with_store(crate::ControlStore::bound_accounts)?;
+        let settings = self.host.settings();
+        let in_file = settings.file_tenants.values();
+        let in_file: HashSet<_> = in_file.flat_map(TenantDocument::all_accounts).collect();
+        let mut unbound: Vec<_> = seen
+            .into_iter()
+            .filter(|seen| !in_file.contains(&(&*seen.source, &*seen.account)))
+            .map(|seen| {
+                (
+                    (seen.last_event_at, account_key(&seen.source, &seen.account)),
+                    seen,
+                )
+            })
+            .filter(|(position, _)| {
+                !in_api.contains_key(&position.1)
+                    && after.as_ref().is_none_or(|after| position < after)
+            })
+            .collect();
+        unbound.sort_unstable_by(|(a, _), (b, _)| b.cmp(a));
+        let page = unbound
+            .into_iter()
+            .take(limit)
+            .map(|(_, seen)| UnboundAccount {
+                source: seen.source,
+                account: seen.account,
+                last_event_at: Timestamp(seen.last_event_at),
+            });
+        Ok(page.collect())
+    }
+}

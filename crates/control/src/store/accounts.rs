@@ -1,0 +1,112 @@
+//! The index that gives each account one tenant. A tenant's document has its accounts, and one transaction changes both.
+//!
+//! Each entry is a row of `sessions`, for the same reasons as in [`super::display_names`]. `id` is `@OWNER/SOURCE/ACCOUNT`,
+//! and `tenant` is `@` and the tenant's name.
+
+use std::collections::HashMap;
+
+use hookgate_schema::BoundAccounts;
+use hookgate_sql::row;
+use serde::{Deserialize, Serialize};
+
+use super::ControlStore;
+use crate::error::Result;
+use crate::model::document::TenantDocument;
+
+/// The first schema version that has the table.
+const FIRST_VERSION: i64 = 3;
+
+/// Release 0.3.0 deletes a tenant without its entries.
+const LIVE_ENTRIES: &str = "SELECT substr(s.id, 2), t.name FROM {sessions} s JOIN {tenants} t
+    ON t.name = substr(s.tenant, 2) AND t.key_id <> ''";
+
+/// Returns the key by which [`ControlStore::bound_accounts`] names an account.
+pub fn account_key(source: &str, account: &str) -> String {
+    format!("{source}/{account}")
+}
+
+/// The keys of the accounts that a change to a tenant binds and unbinds.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct AccountChanges {
+    bound: Vec<String>,
+    unbound: Vec<String>,
+}
+
+impl AccountChanges {
+    pub fn between(before: &TenantDocument, after: &TenantDocument) -> Self {
+        let only_in = |one: &TenantDocument, other: &TenantDocument| {
+            one.all_accounts()
+                .filter(|(source, account)| !other.has_account(source, account))
+                .map(|(source, account)| account_key(source, account))
+                .collect()
+        };
+        Self {
+            bound: only_in(after, before),
+            unbound: only_in(before, after),
+        }
+    }
+}
+
+/// The accounts that a tenant had when it was deleted. Its row keeps them as JSON in place of the document, because every
+/// process with a history of its own must erase their events.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub struct FormerAccounts {
+    /// The time of the deletion, in milliseconds since the Unix epoch.
+    pub deleted_at: u64,
+    /// The accounts.
+    pub accounts: BoundAccounts,
+}
+
+impl ControlStore {
+    /// Returns the API's tenant that has an account.
+    pub fn tenant_of_account(&self, key: &str) -> Result<Option<String>> {
+        if self.version < FIRST_VERSION {
+            return Ok(None);
+        }
+        let sql = format!("{LIVE_ENTRIES} WHERE s.id = '@' || $1");
+        let rows = self.database.query(&sql, &row![key].0)?;
+        rows.first()
+            .map(|row| Ok(row.text(1)?.to_owned()))
+            .transpose()
+    }
+
+    /// Returns the tenant of each account that the API has bound, by [`account_key`].
+    pub fn bound_accounts(&self) -> Result<HashMap<String, String>> {
+        if self.version < FIRST_VERSION {
+            return Ok(HashMap::new());
+        }
+        let sql = format!("{LIVE_ENTRIES} WHERE s.id > '@' AND s.id < 'A'");
+        let rows = self.database.query(&sql, &[])?;
+        rows.iter()
+            .map(|row| Ok((row.text(0)?.to_owned(), row.text(1)?.to_owned())))
+            .collect()
+    }
+
+    /// Stores changes within the caller's transaction. Returns `false`, and stores nothing, if another tenant has an account.
+    pub(super) fn put_accounts(&self, tenant: &str, changes: &AccountChanges) -> Result<bool> {
+        for key in &changes.bound {
+            if self
+                .tenant_of_account(key)?
+                .is_some_and(|other| other != tenant)
+            {
+                return Ok(false);
+            }
+        }
+        let insert = "INSERT INTO {sessions} VALUES ('@' || $1, '@' || $2, $3) ON CONFLICT (id) DO UPDATE SET tenant = '@' || $2";
+        for key in &changes.bound {
+            self.database
+                .query(insert, &row![&**key, tenant, i64::MAX].0)?;
+        }
+        for key in &changes.unbound {
+            let delete = "DELETE FROM {sessions} WHERE id = '@' || $1";
+            self.database.query(delete, &row![&**key].0)?;
+        }
+        Ok(true)
+    }
+
+    /// Removes all entries of a tenant within the caller's transaction.
+    pub(super) fn unbind_accounts_of(&self, tenant: &str) -> Result<()> {
+        let sql = "DELETE FROM {sessions} WHERE tenant = '@' || $1";
+        self.database.query(sql, &row![tenant].0).map(drop)
+    }
+}

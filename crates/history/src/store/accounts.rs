@@ -1,0 +1,281 @@
+//! The events that have stayed with the owner of a shared source, because their account was not bound when they arrived.
+//!
+//! Once the account is bound, they can be copied to its tenant, whose replay jobs then send them like any of its events. A
+//! copy's key is derived from the original's and the tenant's name. Copying again therefore changes nothing, and erasing a
+//! copy finds the original.
+
+use std::collections::BTreeSet;
+
+use hookgate_message::{KeptNames, Message, Name, attribute};
+use serde_json::{Map, Value};
+use uuid::Uuid;
+
+use super::HistoryStore;
+use super::activity::has_tables;
+use super::search::{EventSummary, Filter, MAX_PAGE, Order, Search};
+use crate::activity::Endpoint;
+use crate::database::{Access, Scope, row};
+use crate::error::Result;
+use crate::key;
+use crate::record::{EventRecord, Record, Step, StepKind, tenant_of};
+
+/// The name in [`Filter::fields`] that selects events by their account. It is not a JSON pointer.
+pub const ACCOUNT_FIELD: &str = "account";
+
+/// The entry of [`Filter::fields`] that selects the copies.
+pub const COPY_FIELD: (&str, &str) = ("copied", "true");
+
+/// An account of which the owner of a shared source has received events.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct SeenAccount {
+    /// The source as `OWNER/SOURCE`.
+    pub source: String,
+    /// The account's id.
+    pub account: String,
+    /// The time of the latest such event, in milliseconds since the Unix epoch.
+    pub last_event_at: u64,
+}
+
+/// Selects the events of one account at the owner of its source.
+#[derive(Debug, Clone)]
+pub struct AccountEvents {
+    /// The source's tenant.
+    pub owner: Name,
+    /// The source's name.
+    pub source: Name,
+    /// The account's id.
+    pub account: String,
+    /// The earliest time of arrival.
+    pub since: Option<u64>,
+    /// The time before which the events arrived.
+    pub until: Option<u64>,
+}
+
+impl AccountEvents {
+    /// Returns the filter for the events themselves.
+    pub fn originals(&self) -> Filter {
+        Filter {
+            source: Some(self.source.to_string()),
+            fields: vec![(ACCOUNT_FIELD.into(), self.account.clone())],
+            since: self.since,
+            until: self.until,
+            ..Filter::for_tenant(self.owner.as_str())
+        }
+    }
+
+    /// Returns the filter for a tenant's copies of them.
+    pub fn copies(&self, tenant: &str) -> Filter {
+        let mut filter = self.originals();
+        filter.tenant = Some(tenant.to_owned());
+        filter.source = Some(Name::shared(&self.owner, &self.source).to_string());
+        filter.fields.push(copy_field());
+        filter
+    }
+}
+
+fn copy_field() -> (String, String) {
+    (COPY_FIELD.0.into(), COPY_FIELD.1.into())
+}
+
+/// Converts an original's key to that of a tenant's copy, or back. The time, the version and the variant stay the same.
+fn counterpart(key: Uuid, tenant: &str) -> Uuid {
+    let mask = key::field_term(COPY_FIELD.0, tenant).cast_unsigned() >> 2;
+    Uuid::from_u128(key.as_u128() ^ u128::from(mask))
+}
+
+/// Removes the signatures that a source with `keep_signature` has kept.
+fn remove_signatures(context: &mut Map<String, Value>, kept: &KeptNames) {
+    context.remove("kept");
+    if let Some(Value::Array(headers)) = context.get_mut("headers") {
+        headers.retain(|header| !kept.is_signature(header[0].as_str().unwrap_or_default()));
+    }
+    if let Some(Value::String(query)) = context.get_mut("query") {
+        let pairs = query.split('&');
+        let pairs = pairs.filter(|pair| !kept.contains(pair.split('=').next().unwrap_or_default()));
+        *query = pairs.collect::<Vec<_>>().join("&");
+    }
+}
+
+/// Returns the records of a tenant's copy of an event.
+fn copy_records(
+    mut message: Message,
+    original: &EventSummary,
+    (tenant, source): (&str, &Name),
+    now: u64,
+) -> [Record; 2] {
+    let key = counterpart(original.delivery, tenant);
+    let kept = KeptNames::of(&message);
+    message.edit_context(|context| {
+        context.insert("delivery".into(), key.to_string().into());
+        context.remove("tenant_version");
+        context.remove("queue_epoch");
+        remove_signatures(context, &kept);
+    });
+    for (name, value) in &mut message.attributes {
+        if name == attribute::SOURCE {
+            *value = format!("/{tenant}/{source}");
+        }
+    }
+    // A digest names no tenant.
+    let owner_prefix = original.source.replace('/', ".");
+    if let Some(rest) = message.group_id.strip_prefix(&owner_prefix) {
+        message.group_id = format!("{tenant}.{source}{rest}");
+    }
+    let reason = "the event arrived before its account was bound, and has been copied for a replay";
+    [
+        Record::Event(EventRecord {
+            message,
+            queued_at: original.queued_at.unwrap_or_default(),
+            fields: vec![copy_field()],
+        }),
+        Record::Step {
+            event: key,
+            tenant: tenant.to_owned(),
+            at: now,
+            serial: 0,
+            step: Step::new(StepKind::Rerouted, "", reason),
+        },
+    ]
+}
+
+impl HistoryStore {
+    /// Returns the accounts of which owners have received events, or one owner has.
+    pub fn seen_accounts(&mut self, owner: Option<&str>) -> Result<Vec<SeenAccount>> {
+        let sql = "SELECT tenant, name, succeeded_at FROM {health} WHERE endpoint = $1 AND $2 IN ('', tenant)";
+        let parameters = row![Endpoint::Account as i64, owner.unwrap_or_default()];
+        let mut accounts = Vec::new();
+        for row in self.read_activity(sql, &parameters)? {
+            let (source, account) = row.text(1)?.split_once('/').unwrap_or_default();
+            accounts.push(SeenAccount {
+                source: format!("{}/{source}", row.text(0)?),
+                account: account.to_owned(),
+                last_event_at: row.unsigned(2)?,
+            });
+        }
+        Ok(accounts)
+    }
+
+    /// Forgets the accounts whose latest event is from before `time`.
+    pub(crate) fn expire_accounts(&mut self, time: u64) -> Result<()> {
+        let values = row![Endpoint::Account as i64, time];
+        // Reading does not hold up the recorders.
+        let sql = "SELECT name FROM {health} WHERE endpoint = $1 AND succeeded_at < $2 LIMIT 1";
+        if self.read_activity(sql, &values)?.is_empty() {
+            return Ok(());
+        }
+        self.delete_accounts("succeeded_at < $2", &values.0)
+    }
+
+    fn delete_accounts(&mut self, condition: &str, values: &[hookgate_sql::Value]) -> Result<()> {
+        let sql = format!("DELETE FROM {{health}} WHERE endpoint = $1 AND {condition}");
+        self.transact(Access::Write, |database, _| {
+            if has_tables(database)? {
+                database.query(Scope::Catalog, &sql, values)?;
+            }
+            Ok(())
+        })
+    }
+
+    /// Copies an account's events to a tenant, without their signatures. Events whose bodies are not stored are left out.
+    pub fn copy_to_tenant(&mut self, events: &AccountEvents, tenant: &str, now: u64) -> Result<()> {
+        let filter = events.originals();
+        let source = Name::shared(&events.owner, &events.source);
+        let mut after = None;
+        loop {
+            let mut page = self.search(&filter, Order::OldestFirst, after, MAX_PAGE)?;
+            let mut messages = self.messages(&page.limit_to_batch())?;
+            let copies = page.events.iter().filter_map(|original| {
+                let message = messages.remove(&original.delivery)?;
+                Some(copy_records(message, original, (tenant, &source), now))
+            });
+            self.write(&copies.flatten().collect::<Vec<_>>())?;
+            after = page.next;
+            if after.is_none() {
+                return Ok(());
+            }
+        }
+    }
+
+    /// Erases an account's events at the owner of its source.
+    pub fn erase_account(&mut self, events: &AccountEvents, now: u64) -> Result<()> {
+        let filter = events.originals();
+        self.erase_each(&filter, |store, event, changed| {
+            store
+                .delete_event(&event.delivery.to_string(), &filter, now, changed)
+                .map(drop)
+        })?;
+        let name = format!("{}/{}", events.source, events.account);
+        let until = events.until.unwrap_or(now);
+        let values = row![
+            Endpoint::Account as i64,
+            events.owner.as_str(),
+            &*name,
+            until
+        ];
+        self.delete_accounts(
+            "tenant = $2 AND name = $3 AND succeeded_at <= $4",
+            &values.0,
+        )
+    }
+
+    /// Erases the originals of all of a tenant's copies.
+    pub(super) fn erase_originals(&mut self, tenant: &str, now: u64) -> Result<()> {
+        let copies = Filter {
+            fields: vec![copy_field()],
+            ..Filter::for_tenant(tenant)
+        };
+        self.erase_each(&copies, |store, copy, changed| {
+            store.delete_original(copy, now, changed)
+        })
+    }
+
+    /// Deletes the original of an event, if it is a copy.
+    pub(super) fn delete_original(
+        &mut self,
+        event: &EventSummary,
+        now: u64,
+        changed: &mut BTreeSet<i64>,
+    ) -> Result<()> {
+        let source = event.source.rsplit('/').next().unwrap_or_default();
+        if let Some((owner, _)) = Name::split_shared(source) {
+            let key = counterpart(event.delivery, tenant_of(&event.source));
+            self.delete_event(
+                &key.to_string(),
+                &Filter::for_tenant(owner.as_str()),
+                now,
+                changed,
+            )?;
+        }
+        Ok(())
+    }
+
+    /// Calls `delete` for each matching event, and then removes the deleted rows from the disk.
+    fn erase_each(
+        &mut self,
+        filter: &Filter,
+        delete: impl Fn(&mut Self, &EventSummary, &mut BTreeSet<i64>) -> Result<()>,
+    ) -> Result<()> {
+        let mut changed = BTreeSet::new();
+        let mut search = Search {
+            filter,
+            order: Order::OldestFirst,
+            after: None,
+            limit: MAX_PAGE,
+            has_copies: true,
+        };
+        loop {
+            let events = self.transact(Access::Read, |database, partitions| {
+                search.run(database, partitions)
+            })?;
+            let Some(last) = events.last() else {
+                return changed
+                    .into_iter()
+                    .try_for_each(|id| self.finish_erasure(id));
+            };
+            search.after = Some(last.delivery);
+            for event in &events {
+                delete(self, event, &mut changed)?;
+            }
+        }
+    }
+}

@@ -1,0 +1,356 @@
+//! Tests shared sources, whose events belong to the tenants of their accounts. This file has the setup and the bindings.
+
+mod check;
+mod earlier;
+mod fleet;
+mod limits;
+
+use hookgate_tests::sign;
+
+use super::*;
+
+/// The owner `platform` with the shared source `github`. More keys of the source may be appended.
+const OWNER: &str = "[tenants.platform.sources.github]\nplugin = 'github'\nsecrets.secret = ['env:SECRET']\naccount = 'auto'\n";
+
+const STORES: &str = "[history]\n[payloads]\ndirectory = 'payloads'\n";
+
+/// Returns the section that binds an account in the file.
+fn bound_in_file(tenant: &str, account: u32) -> String {
+    format!("[tenants.{tenant}.accounts]\n'platform/github' = [{account}]\n")
+}
+
+fn path(tenant: &str, account: u32) -> String {
+    format!("tenants/{tenant}/accounts/platform/github/{account}")
+}
+
+fn signed(source: &str, id: &str, body: String) -> Signed {
+    let signature = format!(
+        "sha256={}",
+        sign::hmac_sha256_hex(SECRET, &[body.as_bytes()])
+    );
+    let headers = [
+        ("x-github-event", "push"),
+        ("x-github-delivery", id),
+        ("x-hub-signature-256", &signature),
+        ("ce-hookgateaccount", "forged"),
+    ];
+    Signed::post(source, &headers, body)
+}
+
+/// Returns an event of an installation, which is also its ordering key.
+fn event(account: u32, id: &str) -> Signed {
+    let body = json!({ "installation": { "id": account }, "event": id });
+    signed("platform/github", id, body.to_string())
+}
+
+/// Returns the events that an application has received, as `/TENANT/SOURCE ID`.
+fn received(application: &Application) -> Vec<String> {
+    let called = application.mock.called().into_iter();
+    called
+        .map(|event| event.split('~').next().unwrap().to_owned())
+        .collect()
+}
+
+/// Sends an event, and returns how the application has received it.
+async fn deliver(gateway: &Gateway, application: &Application, event: &Signed) -> String {
+    let before = application.mock.calls();
+    gateway.assert_status(event, 202).await;
+    application.mock.until_calls(before + 1).await;
+    received(application).pop().unwrap()
+}
+
+impl Client {
+    async fn bind(self, tenant: &str, account: u32) -> Value {
+        self.expect(&format!("PUT {}", path(tenant, account)), json!({}), 201)
+            .await
+    }
+
+    /// Creates a tenant that has only an account.
+    async fn create_with_account(self, tenant: &str, account: u32) {
+        self.create(tenant, json!({})).await;
+        self.bind(tenant, account).await;
+    }
+
+    /// Waits until a tenant's history has exactly these events, newest first.
+    async fn until_history(self, tenant: &str, expected: &[&str]) {
+        until(&format!("{tenant} has {expected:?}"), async || {
+            let page = self.get(&format!("events?tenant={tenant}")).await;
+            let events = page["items"].as_array().unwrap().iter();
+            events.map(|event| &event["provider_id"]).eq(expected)
+        })
+        .await;
+    }
+}
+
+#[tokio::test]
+async fn an_event_belongs_to_the_tenant_of_its_account_and_otherwise_to_the_owner() {
+    let application = Application::start().await;
+    let route = global(&application) + "source = 'github'\n";
+    let site = site_with(&format!(
+        "{route}{OWNER}keep_signature = true\n{}",
+        bound_in_file("filed", 1)
+    ));
+    let gateway = site.serve().await;
+    Client::for_gateway(&gateway)
+        .create_with_account("acme", 2)
+        .await;
+    let no_account = signed("platform/github", "d", "{}".into());
+    for (event, expected, headers) in [
+        (
+            event(1, "a"),
+            "/filed/platform_github a",
+            Some(("filed", "1")),
+        ),
+        (
+            event(2, "b"),
+            "/acme/platform_github b",
+            Some(("acme", "2")),
+        ),
+        (event(3, "c"), "/platform/github c", Some(("platform", "3"))),
+        (no_account, "/platform/github d", None),
+    ] {
+        assert_eq!(deliver(&gateway, &application, &event).await, expected);
+        let (got, _) = application.mock.latest().unwrap();
+        let text = |name| Some(got.get(name)?.to_str().unwrap());
+        assert_eq!(
+            text("ce-hookgatetenant").zip(text("ce-hookgateaccount")),
+            headers
+        );
+        assert_eq!(
+            got.get_all("ce-hookgateaccount").iter().count(),
+            headers.iter().count()
+        );
+        assert_eq!(
+            got.contains_key("x-hub-signature-256"),
+            expected.starts_with("/platform/")
+        );
+    }
+    for (account, count) in [("bound", 2), ("unbound", 1), ("none", 1)] {
+        let labels = format!(r#"tenant="platform",source="github",account="{account}""#);
+        gateway
+            .assert_metric(&format!("hookgate_account_events_total{{{labels}}}"), count)
+            .await;
+    }
+}
+
+#[tokio::test]
+async fn a_retry_after_a_change_of_binding_is_a_duplicate_and_a_redelivery_has_the_new_tenants_group()
+ {
+    let site = site_with(OWNER);
+    let gateway = site.serve().await;
+    let client = Client::for_gateway(&gateway);
+    gateway.assert_status(&event(1, "a"), 202).await;
+    client.create_with_account("acme", 1).await;
+    gateway.assert_status(&event(1, "a"), 200).await;
+    gateway.assert_status(&event(1, "b"), 202).await;
+    let id = gateway.queued().await[0]["attributes"]["ce-id"].clone();
+    site.run(
+        &format!(
+            "claims forget acme/platform_github/{}",
+            id.as_str().unwrap()
+        ),
+        0,
+    )
+    .await;
+    gateway.assert_status(&event(1, "a"), 202).await;
+    client
+        .expect(&format!("DELETE {}", path("acme", 1)), json!({}), 204)
+        .await;
+    gateway.assert_status(&event(1, "b"), 200).await;
+    gateway.assert_status(&event(1, "c"), 202).await;
+    let queued = gateway.queued().await;
+    let groups: Vec<_> = queued.iter().map(|event| &event["group_id"]).collect();
+    let [owners, tenants] = ["platform.github.1", "acme.platform_github.1"];
+    assert_eq!(groups, [owners, tenants, tenants, owners]);
+}
+
+#[tokio::test]
+async fn a_tenants_own_source_of_the_same_name_has_other_routes_and_other_events() {
+    let [own, shared] = [Application::start().await, Application::start().await];
+    let site = site_with(OWNER);
+    let gateway = site.serve().await;
+    let client = Client::for_gateway(&gateway);
+    client.create("acme", json!({})).await;
+    assert_contains(
+        &client.bind("acme", 1).await["warnings"].to_string(),
+        "no route matches",
+    );
+    let source = json!({ "plugin": "github", "secrets": { "secret": [SECRET] } });
+    client.create("acme/sources/github", source).await;
+    for (name, source, application) in [
+        ("own", "github", &own),
+        ("shared", "platform_github", &shared),
+    ] {
+        client
+            .create(
+                &format!("acme/destinations/{name}"),
+                destination(application),
+            )
+            .await;
+        let route = json!({ "source": source, "to": [name] });
+        let route = client.create(&format!("acme/routes/{name}"), route).await;
+        assert_eq!(route["warnings"], json!([]));
+    }
+    let direct = signed(
+        "acme/github",
+        "a",
+        String::from_utf8_lossy(&event(1, "a").body).into(),
+    );
+    assert_eq!(
+        deliver(&gateway, &shared, &event(1, "a")).await,
+        "/acme/platform_github a"
+    );
+    assert_eq!(deliver(&gateway, &own, &direct).await, "/acme/github a");
+    until_drained(&gateway).await;
+    assert_eq!([own.mock.calls(), shared.mock.calls()], [1, 1]);
+    gateway
+        .assert_status(&signed("acme/platform_github", "b", "{}".into()), 404)
+        .await;
+}
+
+#[tokio::test]
+async fn an_account_has_one_tenant_and_only_an_admin_binds_it() {
+    let file = format!(
+        "{OWNER}{}{}",
+        setup::github("plain", "SECRET"),
+        bound_in_file("filed", 1)
+    );
+    let site = site_with(&file);
+    let gateway = site.serve().await;
+    let client = Client::for_gateway(&gateway);
+    client.create_with_account("acme", 2).await;
+    client.create("beta", json!({})).await;
+    for (path, status, detail) in [
+        (path("acme", 2), 200, ""),
+        (path("beta", 1), 409, "bound to the tenant `filed`"),
+        (path("beta", 2), 409, "bound to the tenant `acme`"),
+        (path("filed", 3), 409, "read-only"),
+        (path("nobody", 3), 404, "tenant"),
+        (
+            "tenants/beta/accounts/plain/github/3".into(),
+            409,
+            "not shared",
+        ),
+        (
+            "tenants/beta/accounts/platform/gitlab/3".into(),
+            404,
+            "source",
+        ),
+        (
+            "tenants/beta/accounts/platform/github/a%0Ab".into(),
+            422,
+            "one line",
+        ),
+    ] {
+        let response = client
+            .expect(&format!("PUT {path}"), json!({}), status)
+            .await;
+        assert_contains(response["detail"].as_str().unwrap_or_default(), detail);
+    }
+    let token = json!({ "name": "portal", "role": "tenant", "tenant": "acme" });
+    let token = client.expect("POST tokens", token, 201).await;
+    let shared =
+        json!({ "plugin": "github", "secrets": { "secret": [SECRET] }, "account": "auto" });
+    for (line, body, status) in [
+        ("GET tenants/acme/accounts".into(), json!({}), 200),
+        (format!("PUT {}", path("acme", 3)), json!({}), 403),
+        (format!("DELETE {}", path("acme", 2)), json!({}), 403),
+        (format!("POST {}/replay", path("acme", 2)), json!({}), 403),
+        ("GET unbound-accounts".into(), json!({}), 403),
+        ("GET tenants/filed/accounts".into(), json!({}), 404),
+        ("GET tenants/platform/rejections".into(), json!({}), 404),
+        (
+            "GET tenants/acme/sources/platform_github".into(),
+            json!({}),
+            404,
+        ),
+        ("PUT tenants/acme/sources/own".into(), shared, 403),
+    ] {
+        let token = token["token"].as_str().unwrap();
+        client
+            .send(token, &line, body.to_string().into(), status)
+            .await;
+    }
+    let taken = format!("{API}{file}{}", bound_in_file("late", 2));
+    assert!(!site.reload(&gateway, &taken).await);
+    site.expect(
+        "check",
+        78,
+        "has bound the account \"2\" to the tenant `acme`",
+    )
+    .await;
+}
+
+#[tokio::test]
+async fn bindings_outlast_a_reload_and_a_crash() {
+    let application = Application::start().await;
+    let file = format!("{}{OWNER}", global(&application));
+    let site = site_with(&(file.clone() + &bound_in_file("filed", 1)));
+    let gateway = site.serve().await;
+    Client::for_gateway(&gateway)
+        .create_with_account("acme", 2)
+        .await;
+    assert!(
+        site.reload(
+            &gateway,
+            &format!("{API}{file}{}", bound_in_file("other", 1))
+        )
+        .await
+    );
+    assert_eq!(
+        deliver(&gateway, &application, &event(1, "a")).await,
+        "/other/platform_github a"
+    );
+    assert_eq!(
+        deliver(&gateway, &application, &event(2, "b")).await,
+        "/acme/platform_github b"
+    );
+    until_drained(&gateway).await;
+    gateway.kill().await.unwrap();
+    let gateway = site.serve().await;
+    assert_eq!(
+        deliver(&gateway, &application, &event(2, "c")).await,
+        "/acme/platform_github c"
+    );
+}
+
+#[tokio::test]
+async fn accounts_are_exported_and_moved_by_applying_a_file() {
+    let site = site_with(OWNER);
+    site.edit(
+        "listen = '127.0.0.1:0'",
+        &format!("listen = '127.0.0.1:{}'", setup::port()),
+    );
+    let gateway = site.serve().await;
+    let client = Client::for_gateway(&gateway);
+    client.create_with_account("zeta", 1).await;
+    client
+        .create("zeta/accounts/platform/github/a%2Fb%26c", json!({}))
+        .await;
+    let first = client.get("tenants/zeta/accounts?limit=1").await;
+    assert_eq!(first["next"], "platform/github/1");
+    let rest = client
+        .get("tenants/zeta/accounts?after=platform/github/1")
+        .await;
+    assert_eq!(rest["items"][0]["account"], "a/b&c");
+    let exported = site.run("tenants export", 0).await;
+    assert_contains(&exported, r#""platform/github" = ["1", "a/b&c"]"#);
+    site.write("tenants.toml", &exported);
+    site.expect("tenants apply tenants.toml", 0, "no changes")
+        .await;
+    site.write(
+        "tenants.toml",
+        exported.replace(r#""1", "#, "") + &bound_in_file("acme", 1),
+    );
+    site.expect("tenants apply tenants.toml --prune", 0, "applied 3 changes")
+        .await;
+    site.expect("accounts list acme", 0, "platform/github  1 ")
+        .await;
+    site.expect(
+        "accounts unbind zeta platform/github a/b&c",
+        0,
+        "is unbound",
+    )
+    .await;
+    site.expect("accounts list zeta", 0, "0 accounts").await;
+}

@@ -1,0 +1,159 @@
+//! Tests the diagnostics for shared sources, and the accounts that `auto` finds.
+
+use super::*;
+
+#[tokio::test]
+async fn check_explains_each_mistake_in_a_binding_or_a_shared_source() {
+    let site = SingleSite::new("");
+    let bind = |accounts: &str| format!("{STORES}{OWNER}[tenants.acme.accounts]\n{accounts}\n");
+    let source = |keys: &str| {
+        format!("{STORES}[tenants.platform.sources.app]\nsecrets.secret = ['env:SECRET']\n{keys}\n")
+    };
+    let application = "[destinations.app]\nurl = 'https://example.com'\n[[routes]]\nto = ['app']\n";
+    for (file, code, text) in [
+        (
+            bind("' platform/github ' = [' 1 ', 1, 2]"),
+            0,
+            "no problems",
+        ),
+        (
+            bind("'platform/github' = [1]") + &bound_in_file("beta", 1),
+            78,
+            "also bound to the tenant `acme`",
+        ),
+        (
+            bind("'platform/github' = ['']"),
+            78,
+            "one line of 1 to 256 bytes",
+        ),
+        (
+            bind("'platform/github' = [1.5]"),
+            78,
+            "a string or a whole number",
+        ),
+        (bind("'Platform/GitHub' = [1]"), 78, "in lower case"),
+        (bind("'platform/githb' = [1]"), 78, "did you mean"),
+        (
+            bind("'platfrom/github' = [1]"),
+            78,
+            "there is no tenant `platfrom`",
+        ),
+        (
+            bind("'plain/github' = [1]") + &setup::github("plain", "SECRET"),
+            78,
+            "the source is not shared",
+        ),
+        (
+            bind("'platform/github' = [1]") + application + "tenant = 'platform'",
+            0,
+            "no route matches this source",
+        ),
+        (OWNER.into(), 0, "the source has no spill"),
+        (
+            source("plugin = 'shopify'\naccount = 'Auto'"),
+            0,
+            "`header:X-Shopify-Shop-Domain` is not signed",
+        ),
+        (
+            source("plugin = 'linear'\naccount = 'auto'"),
+            78,
+            "does not know where an event's account is",
+        ),
+        (
+            source("plugin = 'github'\naccount = '/installation/id'"),
+            78,
+            "write json:/POINTER",
+        ),
+        (
+            source("plugin = 'hmac'\noptions.header = 'json:/mac'\naccount = 'json:/id'"),
+            78,
+            "signature is in the body",
+        ),
+    ] {
+        site.configure(&file);
+        site.expect("check --offline", code, text).await;
+    }
+}
+
+#[tokio::test]
+async fn auto_finds_the_account_of_each_provider() {
+    let mut file = String::new();
+    for plugin in ["stripe", "shopify", "slack"] {
+        file += &format!(
+            "[tenants.platform.sources.{plugin}]\nplugin = '{plugin}'\nsecrets.secret = ['env:SECRET']\naccount = 'auto'\n"
+        );
+    }
+    file += "[tenants.acme.accounts]\n'platform/stripe' = ['acct_1']\n'platform/shopify' = ['Acme.myshopify.com']\n'platform/slack' = ['T1']\n";
+    let site = SingleSite::new(&file);
+    let gateway = site.serve().await;
+    let slack = |id: &str, rest: &str| {
+        format!(
+            r#"{{"type":"event_callback","event_id":"{id}","event":{{"type":"message"}},{rest}}}"#
+        )
+    };
+    for (source, body, tenant) in [
+        (
+            "stripe",
+            r#"{"id":"evt_1","type":"charge.succeeded","account":"acct_1"}"#.into(),
+            "acme",
+        ),
+        (
+            "stripe",
+            r#"{"id":"evt_2","type":"charge.succeeded"}"#.into(),
+            "platform",
+        ),
+        (
+            "shopify --header X-Shopify-Shop-Domain:acme.myshopify.com",
+            "{}".into(),
+            "acme",
+        ),
+        ("slack", slack("Ev1", r#""team_id":"T1""#), "acme"),
+        (
+            "slack",
+            slack(
+                "Ev2",
+                r#""team_id":"T2","authorizations":[{"team_id":"T1"}]"#,
+            ),
+            "acme",
+        ),
+        (
+            "slack",
+            slack(
+                "Ev3",
+                r#""team_id":"T1","authorizations":[{"team_id":"T1"},{"team_id":"T2"}]"#,
+            ),
+            "platform",
+        ),
+    ] {
+        site.write("body.json", &body);
+        let arguments = format!(
+            "send platform/{source} --body body.json --to http://{}",
+            gateway.ingress
+        );
+        site.run(&arguments, 0).await;
+        let source = gateway.queued().await.pop().unwrap()["attributes"]["ce-source"].clone();
+        assert_eq!(
+            source.as_str().unwrap().split('/').nth(1),
+            Some(tenant),
+            "{body}"
+        );
+    }
+}
+
+#[tokio::test]
+async fn equal_bodies_without_an_id_from_two_accounts_are_two_events() {
+    let site = SingleSite::new(
+        "[tenants.platform.sources.app]\nplugin = 'hmac'\nsecrets.secret = ['env:SECRET']\n\
+         options.header = 'X-Mac'\naccount = 'header:X-Account'\n",
+    );
+    let gateway = site.serve().await;
+    let mac = sign::hmac_sha256_hex(SECRET, &[b"{}"]);
+    for (account, status) in [("1", 202), ("2", 202), ("1", 200)] {
+        let ping = Signed::post(
+            "platform/app",
+            &[("x-mac", &mac), ("x-account", account)],
+            "{}",
+        );
+        gateway.assert_status(&ping, status).await;
+    }
+}

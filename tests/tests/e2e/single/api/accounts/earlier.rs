@@ -1,0 +1,98 @@
+//! Tests the events that arrive before their account is bound: their list, their replay and their erasure.
+
+use super::*;
+
+/// Waits until these accounts are listed as unbound, in this order.
+async fn until_unbound(client: Client, expected: &[&str]) {
+    until(&format!("{expected:?} are unbound"), async || {
+        let page = client.get("unbound-accounts").await;
+        let accounts = page["items"].as_array().unwrap().iter();
+        accounts.map(|item| &item["account"]).eq(expected)
+    })
+    .await;
+}
+
+/// Needs a history, and a global route to `global`.
+pub(super) async fn replay_and_delete(gateway: &Gateway, global: &Application) {
+    let own = Application::start().await;
+    let client = Client::for_gateway(gateway);
+    for (account, id) in [(1, "a"), (1, "b"), (2, "c")] {
+        deliver(gateway, global, &event(account, id)).await;
+    }
+    let owners_key = global.mock.latest().unwrap().0["idempotency-key"].clone();
+    until_unbound(client, &["2", "1"]).await;
+    let first = client.get("unbound-accounts?limit=1&owner=platform").await;
+    let rest = client
+        .get(&format!(
+            "unbound-accounts?after={}",
+            first["next"].as_str().unwrap()
+        ))
+        .await;
+    assert_eq!(rest["items"][0]["account"], "1");
+
+    client.create("acme", json!({})).await;
+    client
+        .create("acme/destinations/app", destination(&own))
+        .await;
+    client
+        .create("acme/routes/all", json!({ "to": ["app"] }))
+        .await;
+    let replay = |account| format!("POST {}/replay", path("acme", account));
+    client.expect(&replay(1), json!({}), 404).await;
+    assert_eq!(client.bind("acme", 1).await["earlier_events"], 2);
+    until_unbound(client, &["2"]).await;
+    deliver(gateway, &own, &event(1, "d")).await;
+    client.expect(&replay(1), json!({}), 201).await;
+    own.mock.until_calls(3).await;
+    assert_eq!(
+        received(&own),
+        ["d", "a", "b"].map(|id| format!("/acme/platform_github {id}"))
+    );
+    let (headers, _) = own.mock.latest().unwrap();
+    assert!(!headers.contains_key("x-hub-signature-256"));
+    assert_eq!(headers["ce-hookgateaccount"], "1");
+    client.until_history("acme", &["d", "b", "a"]).await;
+    let events = client
+        .get("tenants/acme/events?account=1&requests=true")
+        .await;
+    assert_eq!(events["items"][1]["group"], "acme.platform_github.1");
+    let delivery = events["items"][1]["delivery"].as_str().unwrap();
+    let message = client
+        .get(&format!("tenants/acme/deliveries/{delivery}/message"))
+        .await;
+    assert!(!message.to_string().contains("sha256="), "{message}");
+
+    // A second account's replay neither repeats the first one's events nor changes its key.
+    client.bind("acme", 2).await;
+    client.expect(&replay(2), json!({}), 201).await;
+    own.mock.until_calls(4).await;
+    assert_eq!(own.mock.latest().unwrap().0["idempotency-key"], owners_key);
+
+    let erasure = json!({ "tenant": "acme", "source": "platform_github", "id": "a" });
+    assert_eq!(
+        client.expect("POST erasures", erasure, 200).await["erased"],
+        1
+    );
+    client.until_history("platform", &["c", "b"]).await;
+
+    gateway.assert_status(&event(3, "e"), 202).await;
+    gateway.assert_status(&event(4, "f"), 202).await;
+    until_unbound(client, &["4", "3"]).await;
+    client.bind("acme", 3).await;
+    client.expect("DELETE tenants/acme", json!({}), 202).await;
+    gateway.assert_status(&event(1, "g"), 202).await;
+    client.until_history("platform", &["g", "f"]).await;
+    client.until_history("acme", &[]).await;
+    until_unbound(client, &["1", "4"]).await;
+    client.create_with_account("next", 1).await;
+}
+
+#[tokio::test]
+async fn earlier_events_are_listed_replayed_to_the_tenant_and_erased_with_it() {
+    let application = Application::start().await;
+    let site = site_with(&format!(
+        "{STORES}{}{OWNER}keep_signature = true\n",
+        global(&application)
+    ));
+    replay_and_delete(&site.serve().await, &application).await;
+}
