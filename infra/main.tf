@@ -160,6 +160,7 @@ module "configuration" {
   tenants                       = module.inputs.tenants
   limits                        = local.gateway_limits
   tenant_limits                 = module.inputs.tenant_limits
+  tenant_accounts               = module.inputs.tenant_accounts
   settings                      = module.settings.gateway
   table                         = local.uses_redis ? null : module.claims[0].table
   queue_url                     = module.queue.url

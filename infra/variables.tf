@@ -68,6 +68,12 @@ variable "tenant_limits" {
   default     = {}
 }
 
+variable "tenant_accounts" {
+  description = "Lists of the accounts whose events belong to a tenant, keyed by tenant name and then by shared source, as `OWNER/SOURCE` (see docs/guides/accounts.md). A tenant without sources of its own is `{}` in `tenants`."
+  type        = any
+  default     = {}
+}
+
 variable "settings" {
   description = "Further keys of the configuration, in the shape of hookgate.toml (see modules/settings). They replace the keys that other variables set. Secrets are references, such as `env:NAME` for a name in `secrets` or `secret_arns`. An unknown key fails the plan, and so does a key that resources depend on."
   type        = any

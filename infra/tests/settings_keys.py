@@ -90,6 +90,11 @@ def read_keys(text: str, role: str) -> dict[str, Key]:
             "role": "both" if section in SHARED_SECTIONS else role,
             "depth": (owner[0] if owner else section).count(".") + 1,
         }
+        if path == "tenants.*.accounts":
+            # modules/configuration gives this table a header, so TOML forbids adding to it with dotted keys.
+            key["depth"] += 1
+            # An account is a string or a number.
+            key["type"] = "list"
         if kind in TABLE_TYPES:
             path += ".*"
         original = re.match(r"As `([\w.]+)`", description)

@@ -9,6 +9,7 @@ module "inputs" {
   tenants                       = var.tenants
   limits                        = var.limits
   tenant_limits                 = var.tenant_limits
+  tenant_accounts               = var.tenant_accounts
   server                        = var.server
   plugins                       = var.plugins
   sqs                           = var.sqs
@@ -31,6 +32,7 @@ module "unknown_attributes" {
     tenants         = var.tenants
     limits          = var.limits
     tenant_limits   = var.tenant_limits
+    tenant_accounts = var.tenant_accounts
     server          = var.server
     plugins         = var.plugins
     sqs             = var.sqs

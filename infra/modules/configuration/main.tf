@@ -139,7 +139,7 @@ module "sections" {
 module "tenants" {
   source = "../toml-merge"
 
-  toml    = join("\n", concat(local.limit_tables, local.source_tables))
+  toml    = join("\n", concat(local.limit_tables, local.account_tables, local.source_tables))
   entries = [for entry in var.settings.entries : entry if can(regex(local.reloaded_tables, entry.table))]
 }
 

@@ -28,6 +28,16 @@ output "toml" {
   }
 
   precondition {
+    condition     = length(local.unshared_sources) == 0
+    error_message = "tenant_accounts names sources that are unknown or not shared: ${join(", ", local.unshared_sources)}.\nhint: correct the name, or set the source's `account`."
+  }
+
+  precondition {
+    condition     = length(local.accounts_of_several_tenants) == 0
+    error_message = "These accounts are bound to more than one tenant: ${join(", ", local.accounts_of_several_tenants)}.\nhint: list each account under one tenant in tenant_accounts."
+  }
+
+  precondition {
     condition     = try(module.inputs.limits.scope, null) != "fleet" || var.parking != null || local.api_has_worker
     error_message = "limits.scope is \"fleet\", but the gateways have no parking table through which to share rates.\nhint: set `worker` in the root module, or `parking` in modules/configuration."
   }

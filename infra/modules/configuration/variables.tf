@@ -72,6 +72,27 @@ variable "tenant_limits" {
   }
 }
 
+variable "tenant_accounts" {
+  description = "Lists of the accounts whose events belong to a tenant, keyed by tenant name and then by shared source, as `OWNER/SOURCE` (see docs/guides/accounts.md). A tenant without sources of its own is `{}` in `tenants`."
+  type        = any
+  default     = {}
+
+  validation {
+    condition     = length(setsubtract(keys(var.tenant_accounts), keys(var.tenants))) == 0
+    error_message = "tenant_accounts names unknown tenants: ${join(", ", setsubtract(keys(var.tenant_accounts), keys(var.tenants)))}.\nhint: use the keys of `tenants`. Add a tenant without sources there as `NAME = {}`."
+  }
+
+  validation {
+    condition     = alltrue(flatten([for sources in values(var.tenant_accounts) : [for source in keys(sources) : can(regex("^[a-z0-9][a-z0-9-]{0,62}/[a-z0-9][a-z0-9-]{0,62}$", source))]]))
+    error_message = "A key in tenant_accounts does not name a source.\nhint: write it as \"OWNER/SOURCE\", in quotes and in lower case."
+  }
+
+  validation {
+    condition     = alltrue([for account in flatten([for sources in values(var.tenant_accounts) : values(sources)]) : can(regex("^\\P{Cc}{1,256}$", trimspace(account)))])
+    error_message = "An account in tenant_accounts is invalid.\nhint: use one line of 1 to 256 bytes, without control characters."
+  }
+}
+
 variable "settings" {
   description = "The output `gateway` of modules/settings. Default: no further keys."
   type = object({

@@ -13,6 +13,11 @@ output "tenant_limits" {
   value       = var.tenant_limits
 }
 
+output "tenant_accounts" {
+  description = "`tenant_accounts`, converted to its type."
+  value       = var.tenant_accounts
+}
+
 output "server" {
   description = "`server`, converted to its type."
   value       = var.server

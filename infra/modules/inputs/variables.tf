@@ -12,6 +12,7 @@ variable "tenants" {
     sign_challenges    = optional(bool)
     ordering           = optional(string)
     ordering_key       = optional(string)
+    account            = optional(string)
     max_age            = optional(string)
     max_future         = optional(string)
     no_event_id        = optional(string)
@@ -63,6 +64,12 @@ variable "tenant_limits" {
     max_stored        = optional(string)
   }))
   default = null
+}
+
+variable "tenant_accounts" {
+  description = "`tenant_accounts` of the root module and of modules/configuration."
+  type        = map(map(list(string)))
+  default     = null
 }
 
 variable "server" {
