@@ -32,7 +32,7 @@ fn used() -> Telemetry {
     telemetry.queue_state("events.fifo", Duration::ZERO, None);
     telemetry.consumer_request("ReceiveMessage", "ok");
     telemetry.key_fetched("ok");
-    telemetry.limited(&source, "rate");
+    telemetry.limited(&source.tenant, "rate");
     telemetry.usage.set("t", "stored", 1, Some(2));
     telemetry.separate_queue_depth("large", 0);
     telemetry.reloaded(true);

@@ -215,10 +215,12 @@ impl PreviewedRoute {
             ("source", &route.source, event.source),
             ("type", &route.kind, event.kind),
         ] {
-            if !pattern
-                .split(LIST_SEPARATOR)
-                .any(|one| matches_pattern(one, value))
-            {
+            let mut patterns = pattern.split(LIST_SEPARATOR);
+            let matches = match name {
+                "source" => route.names_source(value),
+                _ => patterns.any(|one| matches_pattern(one, value)),
+            };
+            if !matches {
                 let pattern = pattern.replace(LIST_SEPARATOR, "` or `");
                 return (
                     "skipped",

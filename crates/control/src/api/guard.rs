@@ -142,11 +142,11 @@ pub(super) async fn guard(
             .throttles
             .admit_tenant(tenant, !request.method().is_safe(), is_console)?;
     }
-    // The file may give a global destination any name.
+    // The file may give a global destination any name, and the provider names an account.
     let names = names.ok().filter(|names| {
         names
             .iter()
-            .all(|(key, name)| key == "destination" || is_name(name))
+            .all(|(key, name)| matches!(key, "destination" | "account") || is_name(name))
     });
     let names = names.ok_or_else(|| {
         let advice = if route.as_str().ends_with("/{tenant}") {

@@ -133,7 +133,7 @@ impl Selection {
             .map(|source| source.trim().trim_matches('/').to_ascii_lowercase());
         Ok(match (&self.tenant, source) {
             (None, None) => None,
-            (None, Some(name)) if Name::new(&name).is_some() => {
+            (None, Some(name)) if Name::of_source(&name).is_some() => {
                 // A script's `$TENANT/orders` must not select all tenants if the variable is empty.
                 if removes(kind) {
                     return Err(failed(format!(

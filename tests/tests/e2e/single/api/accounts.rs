@@ -85,7 +85,7 @@ impl Client {
 #[tokio::test]
 async fn an_event_belongs_to_the_tenant_of_its_account_and_otherwise_to_the_owner() {
     let application = Application::start().await;
-    let route = global(&application) + "source = 'github'\n";
+    let route = global(&application) + "source = 'github'\n[history]\n";
     let site = site_with(&format!(
         "{route}{OWNER}keep_signature = true\n{}",
         bound_in_file("filed", 1)
@@ -131,6 +131,11 @@ async fn an_event_belongs_to_the_tenant_of_its_account_and_otherwise_to_the_owne
             .assert_metric(&format!("hookgate_account_events_total{{{labels}}}"), count)
             .await;
     }
+    Client::for_gateway(&gateway)
+        .until_history("acme", &["b"])
+        .await;
+    let preview = site.run("routes test b --tenant acme", 0).await;
+    assert_contains(&preview, "ce-hookgateaccount: 2");
 }
 
 #[tokio::test]

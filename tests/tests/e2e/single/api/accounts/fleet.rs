@@ -1,6 +1,6 @@
 //! Tests shared sources at two gateways that keep everything in PostgreSQL.
 
-use hookgate_backends::Postgres;
+use hookgate_backends::postgres::Postgres;
 
 use super::*;
 
