@@ -107,7 +107,9 @@ pub fn write_section<'a>(
             "PathBuf" => "path",
             "Vec<String>" | "Vec<SecretRef>" | "SecretRefs" => "list of strings",
             "Vec<toml::Value>" => "list",
-            "BTreeMap<String, SecretRefs>" => "table of lists of strings",
+            "BTreeMap<String, SecretRefs>" | "BTreeMap<String, Vec<WrittenAccount>>" => {
+                "table of lists of strings"
+            }
             "BTreeMap<String, toml::Value>" | "toml::Table" => "table",
             map if map.starts_with("BTreeMap<String, ") => "table of strings",
             other if enums.contains(&other) => "string",

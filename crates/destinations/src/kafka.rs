@@ -85,6 +85,8 @@ fn record(event: &Received<'_>, wrap_cloudevents: bool) -> Record {
         ("ce_hookgatemethod", context.method.as_deref()),
         ("ce_hookgatepath", Some(&*context.path)),
         ("ce_hookgatequery", context.query.as_deref()),
+        ("ce_hookgatetenant", event.account().map(|_| event.tenant)),
+        ("ce_hookgateaccount", event.account()),
         ("ce_hookgatecontenttype", plain_type.and(event.content_type)),
         ("content-type", plain_type.or(event.content_type)),
         ("content-encoding", context.header("content-encoding")),
@@ -109,6 +111,28 @@ mod tests {
     use hookgate_delivery::testing::sample;
 
     use super::*;
+
+    #[test]
+    fn an_event_with_an_account_has_its_tenant_and_account_in_headers() {
+        let queued = sample("g", "e1", 1);
+        let mut event = Received::read(&queued.message).unwrap();
+        event
+            .context
+            .headers
+            .push(("ce-hookgateaccount".into(), "a b".into()));
+        let headers = record(&event, false).headers;
+        for (name, value) in [
+            ("ce_hookgatetenant", event.tenant),
+            ("ce_hookgateaccount", "a b"),
+        ] {
+            assert!(
+                headers
+                    .iter()
+                    .any(|header| header.0 == name && header.1 == value),
+                "{name}"
+            );
+        }
+    }
 
     #[test]
     fn only_a_wrapped_cloudevent_gets_a_plain_content_type() {

@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use hookgate_config::document::Shape;
 use hookgate_config::units;
 use hookgate_ingest::sender::ForwardedHeader;
-use hookgate_schema::{LimitsTable, Source};
+use hookgate_schema::{LimitsTable, Source, WrittenAccount};
 use hookgate_worker::hosted::tables;
 use serde::Deserialize;
 use units::{Rate, Size, Time};
@@ -275,7 +275,7 @@ pub(crate) struct Tenant {
     pub sources: BTreeMap<String, Box<Source>>,
     /// The [accounts](../guides/accounts.md) whose events belong to this tenant, by their shared source, as in
     /// `"platform/github" = ["4711"]`. The tenant's routes and history know that source as `platform_github`. Default: none.
-    pub accounts: BTreeMap<String, Vec<hookgate_schema::WrittenAccount>>,
+    pub accounts: BTreeMap<String, Vec<WrittenAccount>>,
     /// The tenant's own limits.
     pub limits: LimitsTable,
     /// The tenant's destinations, by name.

@@ -23,6 +23,7 @@ fn used() -> Telemetry {
     telemetry.plugin_fault("p", "fuel");
     telemetry.key_matched(&source, "secret", 0);
     telemetry.same_id(&source);
+    telemetry.account_event(&source, "bound");
     telemetry.signed_age(-1500);
     telemetry.unclaimed(&source);
     telemetry.redelivered(&source);

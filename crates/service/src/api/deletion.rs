@@ -121,7 +121,16 @@ async fn purge(
     // The file may have taken the name since, and its tenant's data must stay.
     if !host.settings().file_tenants.contains_key(tenant) {
         let is_empty = match slot.as_deref().and_then(OnceLock::get) {
-            Some(worker) => worker.purge_tenant(tenant).await?,
+            Some(worker) => {
+                let FormerAccounts {
+                    deleted_at,
+                    accounts,
+                } = &*deletion.former;
+                for (source, accounts) in accounts {
+                    worker.purge_accounts(source, accounts, *deleted_at).await?;
+                }
+                worker.purge_tenant(tenant).await?
+            }
             // If there are workers, one of them finishes the job.
             None => {
                 deletion.is_finished

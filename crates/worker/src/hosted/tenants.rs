@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use hookgate_delivery::clock::wall_ms;
+use hookgate_delivery::event::Event;
 use hookgate_delivery::parking::ParkingError;
 use hookgate_delivery::parking::backlog::settings::BacklogSettings;
 use hookgate_delivery::parking::command::RelatedStores;
@@ -12,6 +13,7 @@ use hookgate_engine::notify::erasure::erase_notifications;
 use hookgate_engine::processing::live_routing::TenantRefresh;
 use hookgate_engine::routing::moves::QueueMoves;
 use hookgate_engine::routing::tenant::{TenantMode, TenantRouting};
+use hookgate_message::Received;
 
 use crate::assembly::instance::WorkerInstance;
 use crate::config::tenant::{KeptParts, TenantPlan};
@@ -92,15 +94,38 @@ impl WorkerInstance {
                 .await?;
         }
         let command = drop_command(name);
-        let related = RelatedStores {
-            kept: self.work.kept_bodies(),
-            ..RelatedStores::default()
-        };
+        let related = self.kept_bodies();
         let is_empty = !command.run_recorded(parking, &related, now).await?.changed && is_drained;
         if is_empty {
             erase_notifications(parking.backlog_store(), name).await?;
             store.erase_traces(name).await?;
         }
         Ok(is_empty)
+    }
+
+    /// Drops the parked events of these accounts that the shared source `OWNER/SOURCE` received before the time `until`.
+    pub async fn purge_accounts(
+        &self,
+        source: &str,
+        accounts: &BTreeSet<String>,
+        until: u64,
+    ) -> Result<(), ParkingError> {
+        let mut command = drop_command("");
+        command.which.source = Some(source.to_owned());
+        let is_selected = |event: &Event| {
+            Received::read_unresolved(&event.message).is_ok_and(|event| {
+                event.context.received_at < until
+                    && event.account().is_some_and(|id| accounts.contains(id))
+            })
+        };
+        let parking = &*self.work.parking;
+        Box::pin(command.drop_leading(parking, &self.kept_bodies(), is_selected, wall_ms())).await
+    }
+
+    fn kept_bodies(&self) -> RelatedStores {
+        RelatedStores {
+            kept: self.work.kept_bodies(),
+            ..RelatedStores::default()
+        }
     }
 }

@@ -141,7 +141,7 @@ async fn an_event_belongs_to_the_tenant_of_its_account_and_otherwise_to_the_owne
 #[tokio::test]
 async fn a_retry_after_a_change_of_binding_is_a_duplicate_and_a_redelivery_has_the_new_tenants_group()
  {
-    let site = site_with(OWNER);
+    let site = site_with(&format!("destinations = false\n{OWNER}"));
     let gateway = site.serve().await;
     let client = Client::for_gateway(&gateway);
     gateway.assert_status(&event(1, "a"), 202).await;
@@ -271,7 +271,7 @@ async fn an_account_has_one_tenant_and_only_an_admin_binds_it() {
         ),
         ("PUT tenants/acme/sources/own".into(), shared, 403),
     ] {
-        let token = token["token"].as_str().unwrap();
+        let token = token["secret"].as_str().unwrap();
         client
             .send(token, &line, body.to_string().into(), status)
             .await;

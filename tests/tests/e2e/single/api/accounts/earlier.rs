@@ -96,3 +96,32 @@ async fn earlier_events_are_listed_replayed_to_the_tenant_and_erased_with_it() {
     ));
     replay_and_delete(&site.serve().await, &application).await;
 }
+
+#[tokio::test]
+async fn a_deletion_drops_the_accounts_parked_events_at_the_owner_and_no_later_ones() {
+    let site = site_with(OWNER);
+    let gateway = site.serve().await;
+    let client = Client::for_gateway(&gateway);
+    for (account, id) in [(1, "a"), (1, "b"), (2, "c"), (3, "d")] {
+        gateway.assert_status(&event(account, id), 202).await;
+    }
+    client.create_with_account("acme", 1).await;
+    client.bind("acme", 2).await;
+    client.expect("DELETE tenants/acme", json!({}), 202).await;
+    gateway.assert_status(&event(1, "e"), 202).await;
+    until("the deletion ends", async || {
+        client.get("tenants/acme").await["state"] == "deleted"
+    })
+    .await;
+    let report = site.json("parked list").await;
+    let keys = report["keys"].as_array().unwrap().iter();
+    let left: Vec<_> = keys
+        .map(|key| {
+            (
+                &key["first"].as_str().unwrap()[..1],
+                key["events"].as_u64().unwrap(),
+            )
+        })
+        .collect();
+    assert_eq!(left, [("e", 1), ("d", 1)]);
+}

@@ -6,10 +6,10 @@ use super::*;
 
 /// Starts two gateways with their workers.
 async fn fleet(url: &str, application: &Application) -> ([SingleSite; 2], [Gateway; 2]) {
-    let tables = ["store", "queue", "parking"]
+    let tables = ["store", "queue"]
         .map(|table| format!("[{table}]\nkind = 'postgres'\ndatabase = 'main'\n"));
     let file = format!(
-        "{}{}[history]\ndatabase = 'main'\n{}{OWNER}keep_signature = true\n",
+        "{}{}[parking]\ndatabase = 'main'\n[history]\ndatabase = 'main'\n{}{OWNER}keep_signature = true\n",
         shared(url),
         tables.concat(),
         global(application)
