@@ -141,6 +141,7 @@ bench: backends plugins ## Measure throughput, latency and tenant isolation (pri
 	@$(OPTIMIZED)/ladder worker $(OPTIMIZED)/hookgate $(OPTIMIZED)/hookgate-worker
 	@$(OPTIMIZED)/ladder single $(OPTIMIZED)/hookgate $(OPTIMIZED)/hookgate-worker
 	@$(OPTIMIZED)/ladder isolation $(OPTIMIZED)/hookgate
+	@$(OPTIMIZED)/ladder accounts $(OPTIMIZED)/hookgate 3
 	@$(OPTIMIZED)/ladder drain $(OPTIMIZED)/hookgate 1000000
 	@$(OPTIMIZED)/ladder large $(OPTIMIZED)/hookgate
 	@$(HOOKGATE) plugin build plugins/transforms/redact --out $(TARGET)/bench >/dev/null

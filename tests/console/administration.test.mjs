@@ -171,7 +171,7 @@ scenario('an unbound account is bound, and its earlier events are replayed to th
   await open('/tenants/acme/sources');
   await sees('platform_orders');
   await follow(MARKUP);
-  await sees('ann');
+  await sees('hmac.order.created');
   await open('/accounts');
   await sees('There are no unbound accounts');
 

@@ -162,6 +162,12 @@ impl Tally {
                 health.succeed(at);
             });
         });
+        // The owner of a shared source has its rejections, so it must also know that later deliveries have succeeded.
+        if let Some((owner, source)) = source.split_once('_') {
+            update(&mut self.0, owner, |tally| {
+                update(&mut tally.sources, source, |health| health.succeed(at));
+            });
+        }
     }
 
     /// `source` is `TENANT/SOURCE`, or nothing.

@@ -46,7 +46,7 @@ pub use record::{DeliveryRecord, EventRecord, Record, State, Step, StepKind, hel
 pub use recorder::{Recorder, RecorderMetrics};
 pub use settings::{Connect, Connecting, HistorySettings, Location, Retention};
 pub use store::HistoryStore;
-pub use store::accounts::{ACCOUNT_FIELD, AccountEvents, COPY_FIELD, SeenAccount};
+pub use store::accounts::{ACCOUNT_FIELD, AccountEvents, COPY_FIELD, EarlierCounts, SeenAccount};
 pub use store::activity::{Activity, EndpointHealth, Period};
 pub use store::gaps::Gap;
 pub use store::partitions::Maintenance;

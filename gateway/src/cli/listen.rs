@@ -83,7 +83,9 @@ impl ListenCommand {
         // With `--admin` no configuration is loaded, so the source's name cannot be validated.
         if let Some(loaded) = self.admin.configuration()? {
             if let Some(named) = self.source.as_deref() {
-                source::resolve_name(Some(named), &loaded).map_err(AdminClientError::other)?;
+                let owned = source::split_shared(named).map(|(_, owned)| owned);
+                source::resolve_name(owned.as_deref().or(Some(named)), &loaded)
+                    .map_err(AdminClientError::other)?;
             }
             let sections = &loaded.settings.worker.sections;
             // The queue also has the provider's signatures, and the bodies that the history does not store.
@@ -95,6 +97,16 @@ impl ListenCommand {
                     Ok(api) => return HistoryFollower::new(api, forwarder)?.follow(),
                     Err(error) => forwarder.warn(&format!("the history cannot be read: {error}")),
                 }
+            }
+            let mut shared = loaded
+                .settings
+                .sources
+                .iter()
+                .filter(|source| source.account.is_some());
+            if let Some(named) = &self.source
+                && shared.any(|source| source::full_name(source) == *named)
+            {
+                forwarder.warn_of_bound_accounts(named);
             }
             if sections.delivers() {
                 forwarder.warn(

@@ -2,6 +2,7 @@
 
 mod loading;
 
+use hookgate_message::Name;
 use hookgate_net::address::connectable;
 use hookgate_net::client::endpoint::Endpoint;
 use hookgate_plugin_host::SandboxError;
@@ -53,6 +54,13 @@ impl SourceError {
 /// Returns a source's name as TENANT/SOURCE.
 pub(super) fn full_name(source: &SourceSettings) -> String {
     format!("{}/{}", source.tenant, source.name)
+}
+
+/// Splits `TENANT/OWNER_SOURCE` into the tenant and `OWNER/SOURCE`. Returns `None` for any other name.
+pub(super) fn split_shared(named: &str) -> Option<(Name, String)> {
+    let (tenant, name) = named.split_once('/')?;
+    let (owner, source) = Name::split_shared(name)?;
+    Some((Name::new(tenant)?, format!("{owner}/{source}")))
 }
 
 /// Returns the selected source as TENANT/SOURCE: `named` if given, or else the only source. The API's sources count only if the

@@ -104,8 +104,8 @@ fn bound_rows(visit: &Visit, accounts: &[Account], can_edit: bool) -> Markup {
         html! {
             tr {
                 td.clip.mono { a href=(events_url(tenant, &bound.source_name, &bound.account)) { bdi { (bound.account) } } }
-                td data-label="Source" { (bound.source) }
-                td.mono data-label="Name in routes" { (bound.source_name) }
+                td data-label="Source" { (bound.source) @if !bound.warnings.is_empty() { " " span.badge.warn { "not shared" } } }
+                td.mono data-label="In routes" { (bound.source_name) }
                 @if visit.is_admin() {
                     td { div.actions {
                         a.button href=(named.replay_url()) { "Earlier events" }
@@ -252,6 +252,9 @@ fn replay_form(named: &NamedAccount<'_>, earlier: &EarlierEvents) -> Markup {
         @if earlier.without_body > 0 {
             (notice("warn", &format!("{} cannot be sent", count(earlier.without_body, "event")), Some("the history has no payload for them")))
         }
+        @if earlier.already_replayed > 0 {
+            (notice("warn", &format!("the tenant already has {} from an earlier replay", count(earlier.already_replayed, "event")), Some("another replay sends them again")))
+        }
         @if !earlier.is_complete {
             (notice("warn", "there are too many events for one replay", Some("replay them in parts with the command hookgate accounts replay")))
         } @else if events == 0 {
@@ -285,6 +288,9 @@ async fn offer_replay(
     {
         return Err(problem.clone());
     }
+    let warnings = earlier
+        .as_ref()
+        .map_or(warnings, |(earlier, _)| &earlier.warnings);
     let body = html! {
         div.introduction { p { "The account " code { bdi { (named.account) } } " of " (named.source) " is bound to " (named.tenant) "." } }
         @for warning in warnings { (finding("warn", warning)) }

@@ -283,7 +283,7 @@ pub(super) fn saved(url: String, warnings: &[Finding]) -> Result<Reply> {
 }
 
 /// Leads to the page at `url`, after showing any warnings under `title`.
-fn continue_to(url: String, title: &'static str, warnings: &[Finding]) -> Result<Reply> {
+pub(super) fn continue_to(url: String, title: &'static str, warnings: &[Finding]) -> Result<Reply> {
     if warnings.is_empty() {
         return Ok(Reply::Redirect(url));
     }

@@ -168,6 +168,10 @@ pub(crate) async fn change(visit: Arc<Visit>) -> Result<Reply> {
         _ => return Err(Problem::not_found("action")),
     };
     let etag = visit.fields.get("etag").unwrap_or("*");
-    editor::change::<IgnoredAny>(&visit, call, "tenant", etag).await?;
-    Ok(Reply::Redirect(visit.link("/settings")))
+    let tenant: Tenant = editor::change(&visit, call, "tenant", etag).await?;
+    editor::continue_to(
+        visit.link("/settings"),
+        "Deleted, with warnings",
+        &tenant.warnings,
+    )
 }

@@ -141,7 +141,7 @@ async fn bind_account(
         .ok()
         .and_then(Result::ok);
     Ok(reply::object(outcome, |outcome| Account {
-        earlier_events: earlier.map(|earlier| earlier.events),
+        earlier_events: earlier.map(|earlier| earlier.events - earlier.already_replayed),
         warnings: outcome.warnings,
         ..outcome.value
     }))
@@ -185,18 +185,29 @@ async fn replay_account(
 ) -> ApiResult<Response> {
     let path = parameters.parse()?;
     let bound = path.clone();
-    let wait = state
-        .run(move |control| control.time_to_settle(&bound))
-        .await?;
+    let read = state.run(move |control| {
+        Ok((
+            control.time_to_settle(&bound)?,
+            control.routing_warnings(&bound)?,
+        ))
+    });
+    let (wait, warnings) = read.await?;
     if call.is_dry_run {
         let count = tenant.history(move |store, _| path.count_earlier(store, Some(&settings)));
-        return Ok(reply::json(StatusCode::OK, &count.await?));
+        return Ok(reply::json(
+            StatusCode::OK,
+            &EarlierEvents {
+                warnings,
+                ..count.await?
+            },
+        ));
     }
     sleep(Duration::from_millis(wait)).await;
     let now = tenant.now();
-    let job = tenant
+    let mut job = tenant
         .history(move |store, scope| path.replay(store, scope, settings, now))
         .await?;
+    job.warnings.extend(warnings);
     let _ = tenant.audit("create", format!("replays/{}", job.id)).await;
     Ok(reply::json(StatusCode::CREATED, &job))
 }

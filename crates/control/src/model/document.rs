@@ -84,6 +84,13 @@ pub struct SkippedObjects {
     pub destinations: BTreeSet<String>,
 }
 
+pub(crate) fn is_shared(source: &SourceSettings) -> bool {
+    source
+        .account
+        .as_ref()
+        .is_some_and(|account| !account.trim().is_empty())
+}
+
 impl TenantDocument {
     /// Converts a tenant of the configuration file, so that it can be shown. Keys that the API lacks are omitted, and the
     /// routes are numbered from 1.
@@ -169,6 +176,11 @@ impl TenantDocument {
         self.accounts
             .get(source)
             .is_some_and(|accounts| accounts.contains(account))
+    }
+
+    /// Returns whether the tenant has a shared source of this name.
+    pub(crate) fn shares(&self, source: &str) -> bool {
+        self.sources.get(source).is_some_and(is_shared)
     }
 
     /// Returns each account with its source, in order.

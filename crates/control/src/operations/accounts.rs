@@ -1,9 +1,9 @@
 //! Binds the accounts of shared sources to tenants, and replays the events that arrived before a binding.
 
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 
 use hookgate_config::problem::KeyPath;
-use hookgate_history::{AccountEvents, HistoryStore, MAX_PAGE, Order, ReplayRequest, SeenAccount};
+use hookgate_history::{AccountEvents, HistoryStore, Order, ReplayRequest, SeenAccount};
 use hookgate_message::Name;
 use hookgate_schema::api::Timestamp;
 use hookgate_schema::parse_account;
@@ -15,9 +15,9 @@ use super::call::{Call, ManagedBy, Outcome};
 use super::replays::{RATE, Replay, TenantReplays};
 use super::scope::TenantScope;
 use super::tenants::Edit;
-use crate::model::document::{TenantConfig, TenantDocument};
+use crate::model::document::{TenantConfig, TenantDocument, is_shared};
 use crate::problem::{ApiError, ApiResult, Finding};
-use crate::store::accounts::account_key;
+use crate::store::accounts::{account_key, not_shared};
 
 /// The maximum number of events that one request copies to a tenant.
 const MAX_EARLIER_EVENTS: u64 = 10_000;
@@ -34,10 +34,10 @@ pub struct Account {
     pub account: String,
     /// The source's name in the tenant's routes and events.
     pub source_name: String,
-    /// After a binding: the number of the account's events that the owner has, as far as the history can tell at once.
+    /// After a binding: the number of the account's events that the owner has and no tenant has received, as far as the history can tell at once.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub earlier_events: Option<u64>,
-    /// After a binding: the problems that did not prevent it.
+    /// The problems with the binding. A list has only those with the source.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<Finding>,
 }
@@ -83,15 +83,20 @@ impl UnboundAccount {
     }
 }
 
-/// The events of an account that the owner of its source has.
+/// The events of an account that the owner of its source has, except those that have been replayed to another tenant.
 #[derive(Debug, Serialize, Deserialize, ToSchema)]
 pub struct EarlierEvents {
     /// Their number.
     pub events: u64,
     /// The number of them that cannot be replayed, because their bodies are not stored.
     pub without_body: u64,
+    /// The number of them that the tenant has from an earlier replay. Another replay sends them again.
+    pub already_replayed: u64,
     /// False if there are more than the 10000 that one request can replay.
     pub is_complete: bool,
+    /// The problems with the tenant's routes for the source.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<Finding>,
 }
 
 /// A request to replay an account's earlier events.
@@ -167,24 +172,17 @@ impl AccountPath {
         store: &mut HistoryStore,
         settings: Option<&AccountReplaySettings>,
     ) -> ApiResult<EarlierEvents> {
-        let filter = settings
-            .map_or(self.events.clone(), |settings| self.selection(settings))
-            .originals();
-        let mut earlier = EarlierEvents {
-            events: 0,
-            without_body: 0,
-            is_complete: self.tenant == self.events.owner.as_str(),
-        };
-        let mut after = None;
-        while !earlier.is_complete && earlier.events < MAX_EARLIER_EVENTS {
-            let page = store.search(&filter, Order::OldestFirst, after, MAX_PAGE)?;
-            let keys: Vec<_> = page.events.iter().map(|event| event.delivery).collect();
-            earlier.events += keys.len() as u64;
-            earlier.without_body += (keys.len() - store.count_payloads(&keys)?) as u64;
-            earlier.is_complete = page.next.is_none();
-            after = page.next;
-        }
-        Ok(earlier)
+        let events = settings.map_or(self.events.clone(), |settings| self.selection(settings));
+        let is_owner = self.tenant == events.owner.as_str();
+        let limit = if is_owner { 0 } else { MAX_EARLIER_EVENTS };
+        let counts = store.count_earlier(&events, &self.tenant, limit)?;
+        Ok(EarlierEvents {
+            events: counts.events,
+            without_body: counts.without_body,
+            already_replayed: counts.copied,
+            is_complete: is_owner || counts.is_complete,
+            warnings: Vec::new(),
+        })
     }
 
     /// Copies the account's events from the owner to the tenant, and creates the job that sends the copies.
@@ -238,10 +236,20 @@ impl Control {
         let slash = after.match_indices('/').nth(1).map_or(0, |(at, _)| at);
         let after = (&after[..slash], after.get(slash + 1..).unwrap_or_default());
         let accounts = document.all_accounts().filter(|account| *account > after);
-        Ok(accounts
-            .take(limit)
-            .map(|(source, account)| Account::new(tenant, source, account))
-            .collect())
+        let mut warnings = HashMap::new();
+        let account = |(source, account)| {
+            let warning = warnings.entry(source).or_insert_with(|| {
+                let error = self.shared_plugin(source).err();
+                error
+                    .filter(|error| error.status().is_client_error())
+                    .map(|_| not_shared(source).into())
+            });
+            Account {
+                warnings: warning.clone().into_iter().collect(),
+                ..Account::new(tenant, source, account)
+            }
+        };
+        Ok(accounts.take(limit).map(account).collect())
     }
 
     pub fn get_account(&self, path: &AccountPath) -> ApiResult<Outcome<Account>> {
@@ -264,10 +272,7 @@ impl Control {
             },
         };
         let settings = found.ok_or_else(|| ApiError::not_found("source"))?;
-        if settings
-            .account
-            .is_none_or(|account| account.trim().is_empty())
-        {
+        if !is_shared(&settings) {
             return Err(ApiError::conflict(
                 "the source is not shared\nhint: set its `account` first",
             ));
@@ -282,6 +287,43 @@ impl Control {
             .filter_map(|source| Some((source.clone(), self.shared_plugin(source).ok()?)))
             .collect();
         config
+    }
+
+    /// Returns a warning for each source with bound accounts that a change to its owner stops sharing.
+    pub(super) fn unshared_sources(
+        &self,
+        owner: &str,
+        before: &TenantDocument,
+        after: &TenantDocument,
+    ) -> ApiResult<Vec<Finding>> {
+        let mut warnings = Vec::new();
+        for name in before
+            .sources
+            .keys()
+            .filter(|name| before.shares(name) && !after.shares(name))
+        {
+            let source = format!("{owner}/{name}");
+            let settings = self.host.settings();
+            if settings
+                .file_tenants
+                .values()
+                .any(|document| document.accounts.contains_key(&source))
+                || self.with_store(|store| store.has_accounts_of(&source))?
+            {
+                warnings.push(not_shared(&source).into());
+            }
+        }
+        Ok(warnings)
+    }
+
+    /// Returns the problems with a tenant's routes for an account's source.
+    pub fn routing_warnings(&self, path: &AccountPath) -> ApiResult<Vec<Finding>> {
+        let (document, _) = self.document(&path.tenant)?;
+        self.validate(
+            &path.tenant,
+            &document,
+            &KeyPath::new(&["accounts", &path.source]),
+        )
     }
 
     /// Fails if an account belongs to a tenant.

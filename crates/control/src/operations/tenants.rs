@@ -52,6 +52,9 @@ pub struct Tenant {
     pub updated_at: Option<Timestamp>,
     /// For a deleted tenant: the time until which its name cannot be used again.
     pub reserved_until: Option<Timestamp>,
+    /// After a deletion: the problems that did not prevent it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<Finding>,
 }
 
 /// The settings of a tenant.
@@ -133,6 +136,7 @@ impl Tenant {
             managed_by: ManagedBy::File,
             updated_at: None,
             reserved_until: None,
+            warnings: Vec::new(),
         }
     }
 
@@ -145,6 +149,7 @@ impl Tenant {
             managed_by: ManagedBy::Api,
             updated_at: Some(Timestamp(row.updated_at)),
             reserved_until: Timestamp::optional(row.reserved_until),
+            warnings: Vec::new(),
         }
     }
 
@@ -297,12 +302,13 @@ impl Control {
             if concerns_routes {
                 outcome.warnings.extend(self.routing_of(name, &document).warnings);
             }
+            outcome.warnings.extend(self.unshared_sources(name, &before, &document)?);
             Ok((outcome, (document != before).then_some(audit)))
         })
     }
 
     /// Returns the warnings about the keys under `checked`, or fails with their errors.
-    fn validate(
+    pub(super) fn validate(
         &self,
         name: &str,
         document: &TenantDocument,
@@ -403,7 +409,9 @@ impl Control {
                 return Ok((Tenant::from_row(row, None).into_outcome(), None));
             }
             // A tenant whose key is lost can still be deleted.
-            let config = self.decrypt(row).unwrap_or_default().to_config(name);
+            let document = self.decrypt(row).unwrap_or_default();
+            let warnings = self.unshared_sources(name, &document, &TenantDocument::default())?;
+            let config = document.to_config(name);
             let audit = self.audit(&call.actor, "delete", Some(name), format!("tenants/{name}"));
             *row = TenantRow {
                 version: row.version,
@@ -420,7 +428,11 @@ impl Control {
                 };
                 row.document = json!(former).to_string().into_bytes();
             }
-            Ok((Tenant::from_row(row, None).into_outcome(), Some(audit)))
+            let tenant = Tenant {
+                warnings,
+                ..Tenant::from_row(row, None)
+            };
+            Ok((tenant.into_outcome(), Some(audit)))
         })
     }
 

@@ -3,14 +3,16 @@
 //! Each entry is a row of `sessions`, for the same reasons as in [`super::display_names`]. `id` is `@OWNER/SOURCE/ACCOUNT`,
 //! and `tenant` is `@` and the tenant's name.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 
+use hookgate_config::problem::{KeyPath, Problem};
 use hookgate_schema::BoundAccounts;
 use hookgate_sql::row;
 use serde::{Deserialize, Serialize};
 
 use super::ControlStore;
 use crate::error::Result;
+use crate::host::ControlSettings;
 use crate::model::document::TenantDocument;
 
 /// The first schema version that has the table.
@@ -23,6 +25,15 @@ const LIVE_ENTRIES: &str = "SELECT substr(s.id, 2), t.name FROM {sessions} s JOI
 /// Returns the key by which [`ControlStore::bound_accounts`] names an account.
 pub fn account_key(source: &str, account: &str) -> String {
     format!("{source}/{account}")
+}
+
+/// Returns the warning about a source that has bound accounts, but is not shared or does not exist.
+pub(crate) fn not_shared(source: &str) -> Problem {
+    let message = format!(
+        "accounts are bound to `{source}`, which is not a shared source, so their tenants receive none of their events"
+    );
+    Problem::warning(KeyPath::default(), message)
+        .hint("give the source its `account` again, or unbind the accounts")
 }
 
 /// The keys of the accounts that a change to a tenant binds and unbinds.
@@ -68,6 +79,48 @@ impl ControlStore {
         rows.first()
             .map(|row| Ok(row.text(1)?.to_owned()))
             .transpose()
+    }
+
+    /// Returns whether the API has bound an account of the source `OWNER/SOURCE`.
+    pub(crate) fn has_accounts_of(&self, source: &str) -> Result<bool> {
+        let sql = format!("{LIVE_ENTRIES} WHERE substr(s.id, 1, length($1)) = $1 LIMIT 1");
+        Ok(self.version >= FIRST_VERSION
+            && !self
+                .database
+                .query(&sql, &row![&*format!("@{source}/")].0)?
+                .is_empty())
+    }
+
+    /// Returns a warning for each source that is not shared, although the file or the API binds accounts of it.
+    pub fn unshared_sources(&self, control: &ControlSettings) -> Result<Vec<Problem>> {
+        let in_api = self.bound_accounts()?;
+        let in_api = in_api
+            .keys()
+            .filter_map(|key| Some(&key[..key.match_indices('/').nth(1)?.0]));
+        let in_file = control
+            .file_tenants
+            .values()
+            .flat_map(|document| document.accounts.keys());
+        let mut problems = Vec::new();
+        for source in in_api
+            .chain(in_file.map(String::as_str))
+            .collect::<BTreeSet<_>>()
+        {
+            let (owner, name) = source.split_once('/').unwrap_or_default();
+            let is_shared = if let Some(document) = control.file_tenants.get(owner) {
+                document.shares(name)
+            } else {
+                let row = self.tenant(owner)?;
+                !row.state.is_deleted() && row.decrypt(&control.keys)?.shares(name)
+            };
+            if !is_shared {
+                problems.push(Problem {
+                    path: KeyPath::new(&["api"]),
+                    ..not_shared(source)
+                });
+            }
+        }
+        Ok(problems)
     }
 
     /// Returns the tenant of each account that the API has bound, by [`account_key`].

@@ -2,7 +2,7 @@
 //!
 //! Once the account is bound, they can be copied to its tenant, whose replay jobs then send them like any of its events. A
 //! copy's key is derived from the original's and the tenant's name. Copying again therefore changes nothing, and erasing a
-//! copy finds the original.
+//! copy finds the original. An event is copied to one tenant only, even if its account moves to another.
 
 use std::collections::BTreeSet;
 
@@ -25,6 +25,9 @@ pub const ACCOUNT_FIELD: &str = "account";
 /// The entry of [`Filter::fields`] that selects the copies.
 pub const COPY_FIELD: (&str, &str) = ("copied", "true");
 
+/// The field of an original that has been copied. It has two values: the tenant's name, and the empty string.
+const COPIED_TO: &str = "copied-to";
+
 /// An account of which the owner of a shared source has received events.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SeenAccount {
@@ -34,6 +37,19 @@ pub struct SeenAccount {
     pub account: String,
     /// The time of the latest such event, in milliseconds since the Unix epoch.
     pub last_event_at: u64,
+}
+
+/// The numbers of an account's events at the owner that a tenant may receive.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct EarlierCounts {
+    /// All of them.
+    pub events: u64,
+    /// Those whose bodies are not stored.
+    pub without_body: u64,
+    /// Those that have been copied to the tenant.
+    pub copied: u64,
+    /// False if the count has stopped at its limit.
+    pub is_complete: bool,
 }
 
 /// Selects the events of one account at the owner of its source.
@@ -96,13 +112,18 @@ fn remove_signatures(context: &mut Map<String, Value>, kept: &KeptNames) {
     }
 }
 
-/// Returns the records of a tenant's copy of an event.
+/// Returns the records that mark an event as copied, and those of a tenant's copy.
 fn copy_records(
     mut message: Message,
     original: &EventSummary,
     (tenant, source): (&str, &Name),
     now: u64,
-) -> [Record; 2] {
+) -> [Record; 3] {
+    let mark = Record::Event(EventRecord {
+        message: message.clone(),
+        queued_at: 0,
+        fields: [tenant, ""].map(|to| (COPIED_TO.into(), to.into())).into(),
+    });
     let key = counterpart(original.delivery, tenant);
     let kept = KeptNames::of(&message);
     message.edit_context(|context| {
@@ -123,6 +144,7 @@ fn copy_records(
     }
     let reason = "the event arrived before its account was bound, and has been copied for a replay";
     [
+        mark,
         Record::Event(EventRecord {
             message,
             queued_at: original.queued_at.unwrap_or_default(),
@@ -176,6 +198,44 @@ impl HistoryStore {
         })
     }
 
+    /// Returns those of the events that have been copied to a tenant, or to any if the name is empty.
+    fn copied_to(&mut self, tenant: &str, events: &[Uuid]) -> Result<BTreeSet<Uuid>> {
+        let term = key::field_term(COPIED_TO, tenant);
+        let query = format!("SELECT event FROM {{terms}} WHERE term = {term} AND");
+        let rows = self.rows_of(&query, events)?;
+        rows.iter().map(|row| Ok(row.key(0)?)).collect()
+    }
+
+    /// Removes the events that have been copied to another tenant. Returns the number that have been copied to this one.
+    fn retain_for(&mut self, tenant: &str, events: &mut Vec<Uuid>) -> Result<u64> {
+        let copied = self.copied_to("", events)?;
+        let own = self.copied_to(tenant, events)?;
+        events.retain(|event| own.contains(event) || !copied.contains(event));
+        Ok(own.len() as u64)
+    }
+
+    /// Counts the events of an account that a tenant may receive, and stops soon after `limit`.
+    pub fn count_earlier(
+        &mut self,
+        events: &AccountEvents,
+        tenant: &str,
+        limit: u64,
+    ) -> Result<EarlierCounts> {
+        let filter = events.originals();
+        let mut counts = EarlierCounts::default();
+        let mut after = None;
+        while !counts.is_complete && counts.events < limit {
+            let page = self.search(&filter, Order::OldestFirst, after, MAX_PAGE)?;
+            let mut keys = page.events.iter().map(|event| event.delivery).collect();
+            counts.copied += self.retain_for(tenant, &mut keys)?;
+            counts.events += keys.len() as u64;
+            counts.without_body += (keys.len() - self.count_payloads(&keys)?) as u64;
+            counts.is_complete = page.next.is_none();
+            after = page.next;
+        }
+        Ok(counts)
+    }
+
     /// Copies an account's events to a tenant, without their signatures. Events whose bodies are not stored are left out.
     pub fn copy_to_tenant(&mut self, events: &AccountEvents, tenant: &str, now: u64) -> Result<()> {
         let filter = events.originals();
@@ -183,7 +243,9 @@ impl HistoryStore {
         let mut after = None;
         loop {
             let mut page = self.search(&filter, Order::OldestFirst, after, MAX_PAGE)?;
-            let mut messages = self.messages(&page.limit_to_batch())?;
+            let mut keys = page.limit_to_batch();
+            self.retain_for(tenant, &mut keys)?;
+            let mut messages = self.messages(&keys)?;
             let copies = page.events.iter().filter_map(|original| {
                 let message = messages.remove(&original.delivery)?;
                 Some(copy_records(message, original, (tenant, &source), now))

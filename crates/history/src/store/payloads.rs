@@ -22,8 +22,13 @@ pub struct Payloads {
 }
 
 impl HistoryStore {
-    /// Returns `columns` of the payloads of these events. There may be up to [`MAX_PAGE`](crate::MAX_PAGE) of them.
+    /// Returns `columns` of the payloads of these events.
     fn payload_rows(&mut self, columns: &str, events: &[Uuid]) -> Result<Vec<Row>> {
+        self.rows_of(&format!("SELECT {columns} FROM {{payloads}} WHERE"), events)
+    }
+
+    /// Completes a query with a condition that selects these events. There may be up to [`MAX_PAGE`](crate::MAX_PAGE) of them.
+    pub(super) fn rows_of(&mut self, query: &str, events: &[Uuid]) -> Result<Vec<Row>> {
         self.transact(Access::Read, |database, partitions| {
             let mut by_partition = BTreeMap::<i64, Vec<Value>>::new();
             for (event, partition) in events
@@ -37,10 +42,7 @@ impl HistoryStore {
             }
             let mut rows = Vec::new();
             for (id, keys) in by_partition {
-                let sql = format!(
-                    "SELECT {columns} FROM {{payloads}} WHERE event IN ({})",
-                    parameter_list(keys.len())
-                );
+                let sql = format!("{query} event IN ({})", parameter_list(keys.len()));
                 rows.extend(database.query(Scope::Partition(id), &sql, &keys)?);
             }
             Ok(rows)

@@ -59,8 +59,13 @@ impl Spill {
             retry_after: fastrand::u64(RETRY_AFTER),
             limit,
         };
+        let mut limits = pending.quota().limits;
+        // A provider disables a shared URL for all tenants when one tenant's limit causes errors.
+        limits
+            .max_stored
+            .take_if(|_| pending.source.account.is_some());
         let (max_bytes, limit) = storage
-            .admit_to_spill(tenant.as_str(), &pending.quota().limits, entry.size)
+            .admit_to_spill(tenant.as_str(), &limits, entry.size)
             .map_err(overloaded)?;
         if !self.index.reserve(tenant, entry, max_bytes) {
             return Err(overloaded(limit));

@@ -16,7 +16,12 @@ pub(crate) fn problems(control: &ControlSettings) -> Vec<Problem> {
 /// Like [`problems`], but first compares the store with its records.
 pub(crate) fn all_problems(loaded: &LoadedConfig, control: &ControlSettings) -> Vec<Problem> {
     match expected_control_store(loaded).map(|expected| expected.check(&control.location)) {
-        Ok(Ok(())) => [problems(control), missing_queues(loaded, control)].concat(),
+        Ok(Ok(())) => [
+            problems(control),
+            missing_queues(loaded, control),
+            unshared_sources(control),
+        ]
+        .concat(),
         Ok(Err(error)) => unusable(&error),
         Err(error) => unusable(&error),
     }
@@ -42,6 +47,17 @@ fn missing_queues(loaded: &LoadedConfig, control: &ControlSettings) -> Vec<Probl
         Problem::warning(KeyPath::new(&["queue"]), message).hint(hint)
     };
     missing.map(problem).collect()
+}
+
+/// Warns of each source that has bound accounts, but is not shared.
+fn unshared_sources(control: &ControlSettings) -> Vec<Problem> {
+    // `problems` reports an unusable store.
+    let store = ControlStore::open_existing(&control.location)
+        .ok()
+        .flatten();
+    store
+        .and_then(|store| store.unshared_sources(control).ok())
+        .unwrap_or_default()
 }
 
 /// Returns only a warning, because a gateway starts without its store.

@@ -91,7 +91,7 @@ pub(super) fn check(
     let tenants: BTreeSet<_> = sources.iter().map(|source| source.tenant).collect();
     if !tenants.is_empty() {
         for ((at, (route, filter)), matched) in routes.iter().zip(&matched) {
-            problems.extend(unused_patterns(at, route, matched, &tenants));
+            problems.extend(unused_patterns(at, route, matched, &tenants, sources));
             for kind in filter.iter().flat_map(Script::compared_types) {
                 if !kind.starts_with(NOTIFICATION_PREFIX)
                     && impossible_comparison(route, &kind).is_none()
@@ -154,6 +154,7 @@ fn unused_patterns(
     route: &Route,
     matched: &MatchedSources<'_>,
     tenants: &BTreeSet<&str>,
+    sources: &[RoutedSource<'_>],
 ) -> Vec<Problem> {
     if impossible_name(&route.tenant).is_some() || route.provider_kinds().next().is_none() {
         return Vec::new();
@@ -189,10 +190,18 @@ fn unused_patterns(
             || (route.names_notifications() && matches_pattern(pattern, SYSTEM));
         if !is_used && impossible_source(pattern).is_none() {
             let message = never_matches(&route.source, pattern, "there is no such source");
-            problems.push(
-                Problem::warning(at.then("source"), message)
-                    .hint("use the source's name, which is the last part of its URL"),
+            let shared = sources.iter().find(|source| {
+                matches_pattern(&route.tenant, source.tenant)
+                    && source
+                        .name
+                        .split_once('_')
+                        .is_some_and(|(_, name)| matches_pattern(pattern, name))
+            });
+            let hint = shared.map_or_else(
+                || "use the source's name, which is the last part of its URL".into(),
+                |source| format!("the tenant knows the shared source as \"{}\"", source.name),
             );
+            problems.push(Problem::warning(at.then("source"), message).hint(hint));
         }
     }
     for pattern in route

@@ -132,10 +132,14 @@ impl ReplayArgs {
             return client.print(&body, out, |out| {
                 let events = counted(earlier.events - earlier.without_body, "event");
                 if earlier.is_complete {
-                    writeln!(out, "would replay {events}")
+                    writeln!(out, "would replay {events}")?;
                 } else {
-                    writeln!(out, "there are more than {events}; replay them in parts, with --since and --until")
+                    writeln!(out, "there are more than {events}; replay them in parts, with --since and --until")?;
                 }
+                if earlier.already_replayed > 0 {
+                    writeln!(out, "the tenant already has {} of them from an earlier replay", earlier.already_replayed)?;
+                }
+                print::warnings(&body, err)
             });
         }
         let job = client.call(Method::POST, &path, &settings)?;
@@ -162,7 +166,13 @@ impl ApiCommand for AccountsCommand {
                     ("NAME IN ROUTES", "/source_name"),
                 ];
                 client.print(&body, out, |out| {
-                    print::list(&body, "account", columns, out)
+                    print::list(&body, "account", columns, out)?;
+                    let mut accounts: Vec<_> =
+                        body["items"].as_array().into_iter().flatten().collect();
+                    accounts.dedup_by_key(|account| &account["source"]);
+                    accounts
+                        .into_iter()
+                        .try_for_each(|account| print::warnings(account, err))
                 })
             }
             Self::Unbound { owner, api } => {

@@ -190,7 +190,10 @@ impl ApiCommand for TenantsCommand {
             Self::Delete { named, .. } => {
                 let (client, path) = locate(named)?;
                 let body = client.call(Method::DELETE, &path, &Value::Null)?;
-                client.print(&body, out, |out| print_state(&body, out))
+                client.print(&body, out, |out| {
+                    print_state(&body, out)?;
+                    print::warnings(&body, err)
+                })
             }
             Self::Routing { named, settings } => {
                 let (client, path) = locate(named)?;

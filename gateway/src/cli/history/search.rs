@@ -113,6 +113,26 @@ impl SearchCommand {
                 "hint: `--field` finds only events that arrived while their source named the pointer in `search`"
             )?;
         }
+        if let (true, Some(tenant), Some(source)) =
+            (page.events.is_empty(), &filter.tenant, &filter.source)
+        {
+            let name = source.rsplit('/').next().unwrap_or_default();
+            let shared = Filter {
+                source: Some(format!("*_{name}")),
+                ..filter.clone()
+            };
+            if let Some(event) = store
+                .search(&shared, Order::NewestFirst, None, 1)?
+                .events
+                .first()
+            {
+                writeln!(
+                    err,
+                    "hint: {tenant} has events from the shared source {}",
+                    event.source
+                )?;
+            }
+        }
         if page.events.is_empty() && filter.destination.is_some_and(|name| !name.contains('/')) {
             writeln!(err, "hint: write a tenant's own destination as TENANT/NAME")?;
         }

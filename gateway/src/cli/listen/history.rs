@@ -18,6 +18,7 @@ use super::forward::{EventForwarder, to_message};
 use crate::cli::admin_client::{AdminClientError, runtime};
 use crate::cli::api::{ApiClient, ObjectName};
 use crate::cli::history::time;
+use crate::cli::source;
 
 /// The interval between polls.
 const POLL: Duration = Duration::from_millis(500);
@@ -97,10 +98,23 @@ fn is_transient(error: &AdminClientError) -> bool {
 }
 
 impl<'a> HistoryFollower<'a> {
-    pub fn new(api: ApiClient, forwarder: EventForwarder<'a>) -> Result<Self, AdminClientError> {
-        let events = if let Some(source) = &forwarder.command.source {
+    pub fn new(
+        api: ApiClient,
+        mut forwarder: EventForwarder<'a>,
+    ) -> Result<Self, AdminClientError> {
+        let source = forwarder.command.source.as_deref();
+        let events = if let Some((tenant, owned)) = source.and_then(source::split_shared) {
+            // A tenant's token cannot read the owner's source.
+            api.get(&format!("tenants/{tenant}/accounts?limit=1"))?;
+            format!(
+                "tenants/{tenant}/events?source={}&",
+                owned.replace('/', "_")
+            )
+        } else if let Some(source) = source {
             let name: ObjectName = source.parse().map_err(AdminClientError::other)?;
-            api.get(&name.path("sources"))?;
+            if api.get(&name.path("sources"))?["settings"]["account"].is_string() {
+                forwarder.warn_of_bound_accounts(source);
+            }
             format!("tenants/{}/events?source={name}&", name.tenant)
         } else {
             api.scoped(None, "events?")?

@@ -8,6 +8,7 @@ mod limits;
 use hookgate_tests::sign;
 
 use super::*;
+use crate::develop::Running;
 
 /// The owner `platform` with the shared source `github`. More keys of the source may be appended.
 const OWNER: &str = "[tenants.platform.sources.github]\nplugin = 'github'\nsecrets.secret = ['env:SECRET']\naccount = 'auto'\n";
@@ -358,4 +359,31 @@ async fn accounts_are_exported_and_moved_by_applying_a_file() {
     )
     .await;
     site.expect("accounts list zeta", 0, "0 accounts").await;
+}
+
+#[tokio::test]
+async fn the_owners_source_recovers_with_a_tenants_event_which_listen_shows() {
+    let application = Application::start().await;
+    let file = format!(
+        "{STORES}{}{OWNER}{}",
+        global(&application),
+        bound_in_file("acme", 1)
+    );
+    let site = develop::site_with_fixed_ports(&file);
+    let gateway = site.serve().await;
+    let client = Client::for_gateway(&gateway);
+    let (mut listen, _) = Running::start(site.path(), "listen acme/platform_github").await;
+    let until_failing = async |is_failing: bool| {
+        until("the source's health changes", async || {
+            client.get("tenants/platform/health").await["sources"][0]["failing"] == is_failing
+        })
+        .await;
+    };
+    let mut forged = event(1, "a");
+    forged.body = "{}".into();
+    gateway.assert_status(&forged, 401).await;
+    until_failing(true).await;
+    gateway.assert_status(&event(1, "a"), 202).await;
+    assert_contains(&listen.line().await, "  acme/platform_github  ");
+    until_failing(false).await;
 }

@@ -6,7 +6,7 @@ use super::*;
 use crate::develop::Running;
 
 /// Creates a site whose commands find the gateway's listeners in its file.
-fn site_with_fixed_ports(sections: &str) -> SingleSite {
+pub(super) fn site_with_fixed_ports(sections: &str) -> SingleSite {
     let site = site_with(sections);
     for section in [
         "[server]\nlisten = \"127.0.0.1:",

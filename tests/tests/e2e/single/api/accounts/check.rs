@@ -157,3 +157,39 @@ async fn equal_bodies_without_an_id_from_two_accounts_are_two_events() {
         gateway.assert_status(&ping, status).await;
     }
 }
+
+#[tokio::test]
+async fn bindings_of_a_source_that_is_no_longer_shared_cause_warnings() {
+    const WARNING: &str = "`platform/github`, which is not a shared source";
+    let site = site_with("");
+    let gateway = site.serve().await;
+    let client = Client::for_gateway(&gateway);
+    client.create("platform", json!({})).await;
+    let source = |account| json!({ "plugin": "github", "secrets": { "secret": [SECRET] }, "account": account });
+    client
+        .create("platform/sources/github", source(Some("auto")))
+        .await;
+    client.create_with_account("acme", 1).await;
+    let route = json!({ "source": "github", "to": [] });
+    assert_contains(
+        &client.create("acme/routes/all", route).await.to_string(),
+        "knows the shared source as",
+    );
+    assert!(!site.run("check", 0).await.contains(WARNING));
+    let change = "PUT tenants/platform/sources/github";
+    assert_contains(
+        &client.expect(change, source(None), 200).await.to_string(),
+        WARNING,
+    );
+    assert_contains(
+        &client.get("tenants/acme/accounts").await.to_string(),
+        WARNING,
+    );
+    site.expect("check", 0, WARNING).await;
+    client.expect(change, source(Some("auto")), 200).await;
+    let deleted = client
+        .expect("DELETE tenants/platform", json!({}), 202)
+        .await;
+    assert_contains(&deleted.to_string(), WARNING);
+    site.expect("check", 0, WARNING).await;
+}

@@ -98,6 +98,42 @@ async fn earlier_events_are_listed_replayed_to_the_tenant_and_erased_with_it() {
 }
 
 #[tokio::test]
+async fn an_event_is_replayed_to_one_tenant_even_if_its_account_moves() {
+    let site = site_with(&format!("{STORES}{OWNER}"));
+    let gateway = site.serve().await;
+    let client = Client::for_gateway(&gateway);
+    gateway.assert_status(&event(1, "a"), 202).await;
+    client.until_history("platform", &["a"]).await;
+    client.create_with_account("acme", 1).await;
+    let job = client
+        .expect(&format!("POST {}/replay", path("acme", 1)), json!({}), 201)
+        .await;
+    assert_contains(&job["warnings"].to_string(), "no route matches");
+    let dry_run = format!("POST {}/replay?dry_run=true", path("acme", 1));
+    assert_eq!(
+        client.expect(&dry_run, json!({}), 200).await["already_replayed"],
+        1
+    );
+    client
+        .expect(&format!("DELETE {}", path("acme", 1)), json!({}), 204)
+        .await;
+    gateway.assert_status(&event(1, "b"), 202).await;
+    client.until_history("platform", &["b", "a"]).await;
+    client.create("beta", json!({})).await;
+    assert_eq!(client.bind("beta", 1).await["earlier_events"], 1);
+    client
+        .expect(&format!("POST {}/replay", path("beta", 1)), json!({}), 201)
+        .await;
+    client.until_history("beta", &["b"]).await;
+    site.expect(
+        "history search --tenant beta --source github",
+        0,
+        "shared source beta/platform_github",
+    )
+    .await;
+}
+
+#[tokio::test]
 async fn a_deletion_drops_the_accounts_parked_events_at_the_owner_and_no_later_ones() {
     let site = site_with(OWNER);
     let gateway = site.serve().await;

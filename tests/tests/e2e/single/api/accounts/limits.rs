@@ -115,3 +115,17 @@ pub(super) async fn events_wait_while_stopped(gateway: &Gateway, application: &A
     ];
     assert_eq!(received(application)[before + 2..], expected);
 }
+
+#[tokio::test]
+async fn a_tenant_over_max_stored_spills() {
+    let limits = "[tenants.acme.limits]\nmax_stored = '1KiB'\nrate = '1/h'\n";
+    let site = site_with(&format!(
+        "{STORES}{OWNER}{}{limits}",
+        bound_in_file("acme", 1)
+    ));
+    let gateway = site.serve().await;
+    for id in ["a", "b", "c"] {
+        gateway.assert_status(&event(1, id), 202).await;
+    }
+    gateway.until_metric("hookgate_spill_events", 2).await;
+}
