@@ -231,3 +231,19 @@ scenario('a plugin that breaks a source is uploaded only on request', { statuses
   assert.equal(await upload('2.0.0', ['id'], false, 'is required by the plugin'), '1.0.0');
   assert.equal(await upload('2.0.0', ['id'], true, 'is required by the plugin'), '2.0.0');
 });
+
+scenario('a source gets a suggestion for its longest silence, and then needs attention', {}, async ({ sample, page, signInAs, finds, follow, sees, fill, press }) => {
+  await sample.addTenant('acme');
+  for (const customer of ['ann', 'bob']) await sample.send('acme', { customer });
+  await signInAs();
+  await finds('/tenants/acme/sources/orders', 'Suggested: 1h');
+  await follow('Edit');
+  await page.getByText('Monitoring').click();
+  await sees('was under 30 minutes');
+  await fill('Silent after', '1s');
+  await press('Save');
+  await finds('', 'It has accepted no event since');
+  await follow('acme/orders');
+  await sees('This source is silent');
+  await finds('/tenants/acme/sources', 'silent');
+});

@@ -20,6 +20,7 @@ pub(crate) mod routing;
 mod schema_form;
 mod setup;
 pub(crate) mod sign_in;
+mod silence;
 pub(crate) mod source;
 pub(crate) mod source_form;
 pub(crate) mod sources;

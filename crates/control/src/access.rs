@@ -81,7 +81,8 @@ fn rule(method: &Method, route: &str) -> Option<Rule> {
             [
                 "tenants" | "tokens" | "audit" | "encryption-keys" | "plugins" | "events"
                 | "rejections" | "parked" | "activity" | "health" | "backlogs" | "queue"
-                | "timelines" | "gaps" | "replays" | "claims" | "unbound-accounts",
+                | "timelines" | "gaps" | "replays" | "claims" | "unbound-accounts"
+                | "silent-sources",
             ]
             | ["replays", "{replay}"]
             | ["parked", "audit"]
@@ -113,10 +114,11 @@ fn tenant_rule(method: &str, segments: &[&str]) -> Option<Rule> {
             | [
                 "limits" | "events" | "rejections" | "replays" | "parked" | "sources"
                 | "destinations" | "routes" | "routing" | "activity" | "health" | "backlogs"
-                | "usage" | "timelines" | "gaps" | "accounts",
+                | "usage" | "timelines" | "gaps" | "accounts" | "silent-sources",
             ]
             | ["sources" | "destinations" | "routes", "{name}"]
             | ["accounts", "{owner}", "{source}", "{account}"]
+            | ["sources", "{name}", "event-gaps"]
             | ["destinations", "{name}", "status"]
             | ["deliveries", "{delivery}"]
             | ["deliveries", "{delivery}", "preview" | "message"]

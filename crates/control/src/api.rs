@@ -23,6 +23,7 @@ mod route_change;
 mod schema;
 mod scoped;
 mod sign_in;
+mod silence;
 mod state;
 pub(crate) mod status;
 mod tenants;
@@ -89,6 +90,7 @@ fn routes() -> OpenApiRouter<Arc<ApiState>> {
         .merge(parked::routes())
         .merge(portal::routes())
         .merge(status::routes())
+        .merge(silence::routes())
         .merge(usage::routes())
         .merge(plugins::routes())
         .merge(platform::routes());

@@ -53,7 +53,9 @@ pub use host::delivery::{
     ParkedPage, ParkedRequest, ParkingRemains, QueueStatus, RouteCoverage, SkippedItem, TestResult,
     Wait, WaitReason, WaitingEvent,
 };
-pub use host::ingest::{EventClaim, IngestHost, TestDelivery, TestEvent, TestEventError};
+pub use host::ingest::{
+    EventClaim, IngestHost, SilentSource, TestDelivery, TestEvent, TestEventError,
+};
 pub use host::plugins::{PluginHost, StagedPlugin};
 pub use host::preview::{
     DestinationPreview, EventPreview, PreviewInput, RequestPreview, RoutePreview,
@@ -84,6 +86,7 @@ pub use operations::restrictions::keeps_origin;
 pub use operations::routing::{RoutingSettings, TenantRouting};
 pub use operations::search::TextScan;
 pub use operations::sessions::Session;
+pub use operations::silence::EventGaps;
 pub use operations::tenants::Tenant;
 pub use problem::{Finding, ProblemDetails};
 pub use store::accounts::{FormerAccounts, account_key};

@@ -21,6 +21,7 @@ pub(crate) mod scope;
 pub(crate) mod search;
 pub(crate) mod secrets;
 pub(crate) mod sessions;
+pub(crate) mod silence;
 pub(crate) mod tenants;
 pub(crate) mod tokens;
 

@@ -5,6 +5,7 @@
 
 pub mod erasure;
 pub mod notification;
+pub mod silence;
 pub mod store;
 #[cfg(test)]
 mod tests;
@@ -265,7 +266,9 @@ impl<'a, D: Deliver, P: Parking> Notifier<'a, D, P> {
                 NotificationKind::Recovered => (IncidentStage::Reported, wall_ms() + MAX_GAP),
                 NotificationKind::Rejecting
                 | NotificationKind::Parked
-                | NotificationKind::Approaching => (IncidentStage::Reported, wall_ms() + DAY),
+                | NotificationKind::Approaching
+                | NotificationKind::Silent
+                | NotificationKind::Resumed => (IncidentStage::Reported, wall_ms() + DAY),
             };
             incident.write(stage, notification, due).await?;
         }

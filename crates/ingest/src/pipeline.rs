@@ -59,7 +59,7 @@ use tokio::time::{Instant, timeout};
 
 use crate::outcome::Outcome;
 use crate::pressure::{self, Pressure};
-use crate::tenants::{ClaimOutage, ReadySource, Source, Tenants};
+use crate::tenants::{ClaimOutage, ReadySource, SilentSource, Source, Tenants};
 use acceptor::Acceptor;
 use event::PendingEvent;
 use identify::{AuthenticatedDelivery, Identifier};
@@ -78,6 +78,8 @@ pub type DeliveryResource = Arc<dyn Send + Sync>;
 pub struct Gateway<B> {
     /// The current tenants and their sources.
     pub tenants: ArcSwap<Tenants>,
+    /// The sources that are silent in the whole fleet, by name.
+    pub silent_sources: ArcSwap<Vec<SilentSource>>,
     /// The claim store and the queue.
     pub backend: Arc<B>,
     /// The source of wall-clock and monotonic time.
@@ -164,6 +166,7 @@ impl<B: Backend> GatewayBuilder<B> {
         );
         Gateway {
             tenants: ArcSwap::default(),
+            silent_sources: ArcSwap::default(),
             backend,
             clock,
             telemetry,

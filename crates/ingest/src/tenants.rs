@@ -285,6 +285,17 @@ impl Source {
     }
 }
 
+/// A source that has accepted no event for its `expect_every`.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct SilentSource {
+    /// The tenant's name.
+    pub tenant: Name,
+    /// The source's name.
+    pub name: Name,
+    /// The start of the silence, in milliseconds since the Unix epoch.
+    pub since: u64,
+}
+
 /// The conditions that a sender must meet before its request's body is read.
 #[derive(Default)]
 pub struct SenderRules {
@@ -409,6 +420,8 @@ pub struct SourcePolicy {
     pub max_body: Option<usize>,
     /// Whether an event that cannot be queued now is spilled.
     pub spills: bool,
+    /// The time without an accepted event after which the source is silent.
+    pub expect_every: Option<Duration>,
 }
 
 /// A source's settings for the history.

@@ -108,6 +108,7 @@ pub fn policy() -> SourcePolicy {
         redelivery_after: None,
         max_body: None,
         spills: false,
+        expect_every: None,
         history: crate::tenants::SourceHistory::default(),
     }
 }

@@ -4,6 +4,7 @@
 
 const DESTINATION_INCIDENT: &str = "(destination)";
 const LIMIT_INCIDENT: &str = "(limit)";
+const SILENCE_INCIDENT: &str = "(silence-";
 
 /// A reserved key. Its encoding is part of the stored format.
 #[derive(Debug, Clone, Copy)]
@@ -30,6 +31,14 @@ pub enum ReservedKey<'a> {
     LimitIncidents,
     /// The ordering key of a limit's incident, by tenant and limit.
     LimitIncident(&'a str, &'a str),
+    /// The destination of the incidents about silent sources, which earlier releases could not read either.
+    SilenceIncidents,
+    /// The ordering key of the notification that a source has fallen silent, by tenant and source.
+    SilenceStart(&'a str, &'a str),
+    /// The ordering key of the notification that a silent source has recovered.
+    SilenceEnd(&'a str, &'a str),
+    /// The destination whose key records have the time of each watched source's latest event. The key is `TENANT/SOURCE`.
+    SourceActivity,
 }
 
 impl ReservedKey<'_> {
@@ -47,6 +56,12 @@ impl ReservedKey<'_> {
             Self::SourceIncident(tenant, source) => format!("(source){tenant}/{source}"),
             Self::LimitIncidents => "(limit-incidents)".to_owned(),
             Self::LimitIncident(tenant, limit) => format!("{LIMIT_INCIDENT}{tenant}/{limit}"),
+            Self::SilenceIncidents => "(silence-incidents)".to_owned(),
+            Self::SilenceStart(tenant, source) => {
+                format!("{SILENCE_INCIDENT}start){tenant}/{source}")
+            }
+            Self::SilenceEnd(tenant, source) => format!("{SILENCE_INCIDENT}end){tenant}/{source}"),
+            Self::SourceActivity => "(source-activity)".to_owned(),
         }
     }
 
@@ -54,6 +69,8 @@ impl ReservedKey<'_> {
     pub fn incidents_with(key: &str) -> Self {
         if key.starts_with(LIMIT_INCIDENT) {
             Self::LimitIncidents
+        } else if key.starts_with(SILENCE_INCIDENT) {
+            Self::SilenceIncidents
         } else {
             Self::Incidents
         }

@@ -136,6 +136,10 @@ settings! {
         /// `queue.window` plus one lease (the time for which a gateway owns an unfinished claim).
         pub content_ttl: Option<Time>,
         api(Admin, String, "Admin only. How long an event that is identified by its content is remembered."),
+        /// The longest expected time between accepted events, such as `"1h"`. After that, the source is
+        /// [reported as silent](../guides/failures.md#silent-sources). Default: none.
+        pub expect_every: Option<Time>,
+        api(Tenant, String, "The time without an accepted event after which the source is reported as silent, such as `1h`."),
         /// Whether to accept keys shorter than 16 bytes. Default `false`.
         pub allow_weak_key: bool,
         api(Admin, bool, "Admin only. Whether keys shorter than 16 bytes are accepted."),

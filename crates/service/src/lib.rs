@@ -22,6 +22,7 @@ mod rate_sharing;
 mod rejecting;
 mod reload;
 mod serving;
+mod silence;
 mod start;
 pub mod stores;
 mod unused_bodies;

@@ -186,6 +186,7 @@ impl Service {
             () = backlog_limit::watch(&self.gateway, &self.worker.slot, &self.remote_parking) => Ok(()),
             () = Box::pin(erasure::watch(self)) => Ok(()),
             () = rejecting::watch(&self.gateway, &self.worker.slot, self.remote_parking.iter().flatten().next()) => Ok(()),
+            () = Box::pin(super::silence::watch(&self.gateway, &self.worker.slot, self.remote_parking.iter().flatten().next())) => Ok(()),
             foreign = self.worker.stores.watch(&self.readiness) => Err(ServiceError::from_error(&foreign)),
             () = self.gateway.telemetry.summarize() => Ok(()),
             Some(()) = OptionFuture::from(self.api.as_ref().map(|api| api.watch(&self.gateway, &self.readiness))) => Ok(()),

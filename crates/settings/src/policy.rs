@@ -189,6 +189,7 @@ pub(super) fn policy(
         claim_outage: source.claim_outage,
         max_body: None,
         spills: false,
+        expect_every: source.expect_every,
         history: source.history.clone(),
         redelivery_after: source
             .redelivery

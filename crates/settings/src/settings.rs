@@ -436,6 +436,8 @@ pub struct SourceSettings {
     pub sign_challenges: bool,
     /// The scope within which events stay in order.
     pub ordering: Ordering,
+    /// The time without an accepted event after which the source is silent.
+    pub expect_every: Option<Duration>,
     /// The location of an event's account, if the source is shared.
     pub account: Option<crate::accounts::AccountSetting>,
     /// The location of the ordering key. If `None`, the plugin decides.

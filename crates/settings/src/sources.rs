@@ -26,6 +26,7 @@ use hookgate_plugin_host::{Manifest, Plugin, SourceSetup};
 use hookgate_telemetry::Telemetry;
 
 use super::LoadedConfig;
+use super::Role;
 use super::policy::{self, ProviderFacts};
 use super::problem::{KeyPath, Problem, Problems, Severity, nearest};
 use super::secret::Environment;
@@ -160,6 +161,7 @@ fn prepare(
         policy.spills,
         settings,
     ));
+    problems.extend(unshared_silence(source, settings));
     let secrets = secrets::read(source, manifest, environment, &path, &mut problems);
     problems.extend(policy::check(source, &policy, &provider, &settings.timing));
     let senders = source
@@ -195,6 +197,21 @@ fn prepare(
     };
     problems.extend(found);
     (state, policy, problems)
+}
+
+/// Warns of an `expect_every` if the gateway has no parking store, in which the time of the latest event is kept.
+fn unshared_silence(source: &SourceSettings, settings: &Settings) -> Option<Problem> {
+    let sections = &settings.worker.sections;
+    source.expect_every.and(sections.parking_directory())?;
+    let hint = if !sections.delivers() {
+        "add a destination, or set the workers' `parking.table` or `parking.database` here too"
+    } else if settings.role == Role::Gateway {
+        "omit `--role`, or set `parking.table` or `parking.database`"
+    } else {
+        return None;
+    };
+    let message = "the gateway has no parking store, so it sends no notification, counts only its own events, and starts the time again at a restart";
+    Some(Problem::warning(source.path().then("expect_every"), message).hint(hint))
 }
 
 fn unavailable<'a>(errors: impl IntoIterator<Item = &'a Problem>) -> UnavailableSource {

@@ -63,6 +63,7 @@ pub struct Telemetry {
     refresh_problems: Gauge,
     slow_responses: Counter,
     same_id: Family<SourceLabels, Counter>,
+    silent: Family<SourceLabels, Gauge>,
     account_events: Family<labels::AccountLabels, Counter>,
     unclaimed: Family<SourceLabels, Counter>,
     redelivered: Family<SourceLabels, Counter>,
@@ -249,6 +250,19 @@ impl Telemetry {
             limit,
         };
         self.increment(tenant, &self.limited, labels);
+    }
+
+    /// Records whether a source is silent. `None` removes the series of a source that is no longer watched.
+    pub fn source_silent(&self, source: &SourceMetrics, is_silent: Option<bool>) {
+        match is_silent {
+            Some(is_silent) => {
+                _ = self
+                    .silent
+                    .get_or_create(&source.labels())
+                    .set(is_silent.into());
+            }
+            None => _ = self.silent.remove(&source.labels()),
+        }
     }
 
     /// Counts an accepted event of a shared source. `account` is `bound`, `unbound` or `none`.

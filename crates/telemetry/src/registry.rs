@@ -22,6 +22,10 @@ const STEP_BUCKETS: [f64; 15] = [
     1e-5, 2.5e-5, 5e-5, 1e-4, 2.5e-4, 5e-4, 1e-3, 2.5e-3, 5e-3, 1e-2, 5e-2, 0.1, 0.5, 1.0, 10.0,
 ];
 
+const AGE_BUCKETS: [f64; 11] = [
+    -300.0, -60.0, -5.0, 0.0, 1.0, 5.0, 30.0, 60.0, 300.0, 3600.0, 86_400.0,
+];
+
 impl Default for Telemetry {
     fn default() -> Self {
         let steps: Family<StepLabels, Histogram, fn() -> Histogram> =
@@ -42,6 +46,7 @@ impl Default for Telemetry {
             refresh_problems: Gauge::default(),
             slow_responses: Counter::default(),
             same_id: Family::default(),
+            silent: Family::default(),
             account_events: Family::default(),
             unclaimed: Family::default(),
             redelivered: Family::default(),
@@ -58,9 +63,7 @@ impl Default for Telemetry {
             pressure: Gauge::default(),
             skew: Family::default(),
             ttl_missing: Gauge::default(),
-            age: Histogram::new([
-                -300.0, -60.0, -5.0, 0.0, 1.0, 5.0, 30.0, 60.0, 300.0, 3600.0, 86_400.0,
-            ]),
+            age: Histogram::new(AGE_BUCKETS),
             unroutable: Counter::default(),
             unsettled: Counter::default(),
             unreplicated: Counter::default(),
@@ -254,6 +257,11 @@ impl Telemetry {
             "separate_queue_depth",
             "Messages in each separate SQS queue, as of the last poll",
             self.separate_depth.clone(),
+        );
+        to.register(
+            "source_silent",
+            "1 while a source has accepted no event for its `expect_every`, in the whole fleet",
+            self.silent.clone(),
         );
     }
 

@@ -23,6 +23,7 @@ fn used() -> Telemetry {
     telemetry.plugin_fault("p", "fuel");
     telemetry.key_matched(&source, "secret", 0);
     telemetry.same_id(&source);
+    telemetry.source_silent(&source, Some(true));
     telemetry.account_event(&source, "bound");
     telemetry.signed_age(-1500);
     telemetry.unclaimed(&source);

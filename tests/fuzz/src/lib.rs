@@ -67,6 +67,7 @@ pub fn policy(ordering: Ordering, same_id: SameIdPolicy) -> SourcePolicy {
         redelivery_after: None,
         max_body: None,
         spills: false,
+        expect_every: None,
         history: hookgate_ingest::tenants::SourceHistory::default(),
     }
 }

@@ -403,9 +403,9 @@ async fn the_guide_to_shared_sources_ends_with_two_customers_in_separate_portals
     }
     shell.application.until_calls(3).await;
     let mut sources = shell.application.called();
-    sources
-        .iter_mut()
-        .for_each(|event| event.truncate(event.find(' ').unwrap_or(0)));
+    for event in &mut sources {
+        event.truncate(event.find(' ').unwrap_or(0));
+    }
     sources.sort();
     assert_eq!(
         sources,

@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use hookgate_control::{
-    Activity, Backlog, Health, LatestResults, ParkedKey, QueueStatus, Tenant, TenantState, Usage,
+    Activity, Backlog, Health, LatestResults, ParkedKey, QueueStatus, SilentSource, Tenant,
+    TenantState, Usage,
 };
 use maud::{Markup, Render, html};
 
@@ -129,11 +130,20 @@ fn source_item(visit: &Visit, source: &LatestResults) -> Markup {
     item("rejecting", &name, description, (url, "See the cause"))
 }
 
+fn silent_item(visit: &Visit, source: &SilentSource) -> Markup {
+    let description =
+        html! { "It has accepted no event since " (ago(Some(source.since), visit.now)) "." };
+    let url = link(Some(&source.tenant), &format!("/sources/{}", source.name));
+    let name = visit.source_name(&source.tenant, &source.name);
+    item("silent", &name, description, (url, "Open the source"))
+}
+
 fn attention(
     visit: &Visit,
     health: &Result<Health>,
     backlogs: &Result<List<Backlog>>,
     keys: &Result<List<ParkedKey>>,
+    silent: &[SilentSource],
 ) -> Markup {
     let mut unhealthy = destinations::combine(health, backlogs);
     unhealthy
@@ -164,14 +174,14 @@ fn attention(
     html! {
         section.card.attention {
             h2 { "Needs attention" }
-            @if unhealthy.is_empty() && rejecting.is_empty() && parked.is_empty() {
+            @if unhealthy.is_empty() && rejecting.is_empty() && parked.is_empty() && silent.is_empty() {
                 p.muted {
                     @if health.is_err() || keys.is_err() {
                         "This list is incomplete, for the reason above."
                     } @else if keys.as_ref().is_ok_and(|keys| keys.next.is_some()) {
                         "The search for parked keys has not finished."
                     } @else {
-                        "Nothing. No destination is failing, no key is parked, and no source is rejecting deliveries."
+                        "Nothing. No destination is failing, no key is parked, and no source is rejecting deliveries or silent."
                     }
                 }
             } @else {
@@ -179,8 +189,10 @@ fn attention(
                     @for destination in unhealthy.iter().take(MAX_SHOWN) { (destination_item(visit, destination)) }
                     @for key in parked { (key_item(visit, key)) }
                     @for source in rejecting.iter().take(MAX_SHOWN) { (source_item(visit, source)) }
+                    @for source in silent.iter().take(MAX_SHOWN) { (silent_item(visit, source)) }
                 }
             }
+            @if silent.len() > MAX_SHOWN { p.muted { "And " (count((silent.len() - MAX_SHOWN) as u64, "more silent source")) "." } }
             @for (_, path, label) in more.iter().filter(|(has_more, ..)| *has_more) { a.more href=(visit.link(path)) { (label) } }
         }
     }
@@ -275,6 +287,7 @@ pub(crate) async fn show(visit: Arc<Visit>) -> Result<Reply> {
     };
     let ((activity, health, used), (backlogs, keys), control) =
         tokio::join!(history, parking, control);
+    let silent = super::silence::sources(&visit).await;
     let has_traffic = |Activity { total, .. }: &Activity| {
         total.accepted + total.duplicate + total.rejected + total.delivered + total.failed > 0
     };
@@ -292,7 +305,7 @@ pub(crate) async fn show(visit: Arc<Visit>) -> Result<Reply> {
             @for problem in control.iter().chain(health.as_ref().err()).chain(keys.as_ref().err()) { (problem) }
             @if let Some(used) = &used { (usage::warnings(used)) }
             (advice)
-            (attention(&visit, &health, &backlogs, &keys))
+            (attention(&visit, &health, &backlogs, &keys, &silent))
             @if let Ok(activity) = &activity { (gaps(&activity.gaps)) }
             div.charts {
                 @if let Ok(activity) = &activity { @for chart in &CHARTS { (chart.draw(activity)) } }

@@ -10,6 +10,7 @@ use maud::{Markup, html};
 use serde_json::json;
 
 use super::schema_form::label;
+use super::silence;
 use super::source_form::{provider, provider_notes};
 use super::{events, rejections};
 use crate::client::{Problem, Result};
@@ -61,9 +62,12 @@ pub(crate) async fn show(visit: Arc<Visit>) -> Result<Reply> {
     let secrets = source.settings.secrets.unwrap_or_default();
     let provider = provider(&visit, &plugin).await;
     let deliveries = deliveries(&visit).await;
+    let silent = silence::warning(&visit).await;
+    let suggestion = silence::suggestion(&visit).await;
     let url = visit.link(&path);
     let can_edit = visit.can_act() && source.managed_by == ManagedBy::Api;
     let body = html! {
+        (silent)
         div.columns {
             section.card {
                 h2 { "URL for the provider" }
@@ -72,6 +76,10 @@ pub(crate) async fn show(visit: Arc<Visit>) -> Result<Reply> {
             }
             dl.card.facts {
                 div.whole { dt { "Provider" } dd { bdi { (plugin) } } }
+                div.whole {
+                    dt { "Silent after" }
+                    dd { (source.settings.expect_every.as_deref().unwrap_or("Not set")) @if let Some(text) = &suggestion { div.muted { (text) } } }
+                }
                 @for secret in provider.iter().flat_map(|provider| &provider.secrets) {
                     @let values = secrets.get(&secret.name).map_or(&[][..], Vec::as_slice);
                     div.whole {

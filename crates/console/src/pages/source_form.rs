@@ -180,6 +180,15 @@ fn handling() -> Section {
     )
 }
 
+fn monitoring(suggestion: Option<&str>) -> Section {
+    let help = format!(
+        "Without an accepted event for this long, the source is reported as silent. {}",
+        suggestion.unwrap_or_default()
+    );
+    let silent_after = input("expect_every", "Silent after").example("1h");
+    Section::collapsed("Monitoring", [silent_after.help(help.trim_end())])
+}
+
 fn senders() -> Section {
     let allowed = input("allow_from", "Allowed addresses").example("192.0.2.0/24, 2001:db8::/32");
     Section::collapsed(
@@ -220,10 +229,16 @@ impl ObjectForm for SourceForm {
             .filter(|option| !option.required)
             .map(option_input)
             .collect();
+        let suggestion = if draft.is_new() {
+            None
+        } else {
+            super::silence::suggestion(visit).await
+        };
         draft.sections = vec![
             Section::open(needed_inputs(&provider, draft.is_new())),
             Section::collapsed("More options of the provider", optional),
             handling(),
+            monitoring(suggestion.as_deref()),
             senders(),
         ];
         add_others::<SourceSettings>(&mut draft.sections, &OMITTED, visit.is_admin());

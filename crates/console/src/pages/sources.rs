@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
-use hookgate_control::{Health, LatestResults};
+use hookgate_control::{Health, LatestResults, SilentSource};
 use hookgate_schema::SourceSettings;
 use maud::{Markup, html};
 
-use super::{accounts, setup};
+use super::{accounts, setup, silence};
 use crate::client::Result;
 use crate::model::{List, TenantObject};
 use crate::view::components::{badge, empty, table};
@@ -14,7 +14,12 @@ use crate::view::format::ago;
 use crate::view::layout::{Page, Reply};
 use crate::visit::{Visit, segment, with_query};
 
-fn row(visit: &Visit, source: &TenantObject<SourceSettings>, health: Option<&Health>) -> Markup {
+fn row(
+    visit: &Visit,
+    source: &TenantObject<SourceSettings>,
+    health: Option<&Health>,
+    silent: &[SilentSource],
+) -> Markup {
     let search = |path| with_query(&visit.link(path), &[("source", &source.name)]);
     let latest = health.map(|health| {
         let found = health
@@ -28,6 +33,7 @@ fn row(visit: &Visit, source: &TenantObject<SourceSettings>, health: Option<&Hea
             td { a href=(visit.link(&format!("/sources/{}", segment(&source.name)))) { (source.name) } }
             td data-label="Health" { @match &latest {
                 Some(LatestResults { failing: true, .. }) => a href=(search("/rejections")) { (badge("rejecting")) },
+                _ if silent.iter().any(|silent| silent.name == source.name) => (badge("silent")),
                 Some(LatestResults { succeeded_at: Some(_), .. }) => (badge("healthy")),
                 Some(_) => (badge("unused")),
                 None => (badge("unknown")),
@@ -42,6 +48,7 @@ fn row(visit: &Visit, source: &TenantObject<SourceSettings>, health: Option<&Hea
 pub(crate) async fn list(visit: Arc<Visit>) -> Result<Reply> {
     let sources: List<TenantObject<SourceSettings>> = visit.get("/sources").await?;
     let health: Result<Health> = visit.get("/health").await;
+    let silent = silence::sources(&visit).await;
     let shared = accounts::shared_sources(&visit).await?;
     let body = html! {
         @if let Err(problem) = &health { (problem) }
@@ -52,7 +59,7 @@ pub(crate) async fn list(visit: Arc<Visit>) -> Result<Reply> {
                 (empty("There are no sources yet", "A source is the URL that a provider sends to. Add one for each provider account."))
             } @else {
                 (table(&["Name", "Health", "Provider", "URL for the provider", "Last accepted"], html! {
-                    @for source in &sources.items { (row(&visit, source, health.as_ref().ok())) }
+                    @for source in &sources.items { (row(&visit, source, health.as_ref().ok(), &silent)) }
                 }))
             }
         }

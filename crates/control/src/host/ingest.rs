@@ -1,6 +1,7 @@
-//! The interface to this process's gateway: test events and claims.
+//! The interface to this process's gateway: test events, silent sources and claims.
 
 use async_trait::async_trait;
+use hookgate_schema::api::Timestamp;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use utoipa::ToSchema;
@@ -11,11 +12,25 @@ pub trait IngestHost {
     /// Processes the sample of a source's plugin as a delivery, without using the source's secrets.
     async fn send_test_event(&self, event: TestEvent) -> Result<TestDelivery, TestEventError>;
 
+    /// Returns the silent sources of one tenant or of all, by name.
+    fn silent_sources(&self, tenant: Option<&str>) -> Vec<SilentSource>;
+
     /// Returns the key of the claim for `TENANT/SOURCE/ID`, or the text itself if it is a key.
     fn claim_key(&self, event: &str) -> Option<String>;
 
     /// Returns an event's claim, after forgetting it if `forgets` is set. The error is a message for the log.
     async fn claim(&self, key: &str, forgets: bool) -> Result<EventClaim, String>;
+}
+
+/// A source that has accepted no event for its `expect_every`.
+#[derive(Debug, Clone, Serialize, Deserialize, ToSchema)]
+pub struct SilentSource {
+    /// The tenant's name.
+    pub tenant: String,
+    /// The source's name.
+    pub name: String,
+    /// The time of its latest event, or else the time at which `expect_every` was set.
+    pub since: Timestamp,
 }
 
 /// The values for the sample of a source's plugin.

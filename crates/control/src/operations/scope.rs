@@ -91,6 +91,14 @@ impl TenantScope {
         self.document.sources.contains_key(name)
     }
 
+    /// Returns whether one of the tenant's sources has `account`.
+    pub fn is_shared(&self, name: &str) -> bool {
+        self.document
+            .sources
+            .get(name)
+            .is_some_and(|source| source.account.is_some())
+    }
+
     /// Returns whether the tenant has accounts at the shared source with this name.
     pub fn has_shared_source(&self, name: &str) -> bool {
         self.document.accounts.contains_key(&name.replace('_', "/"))

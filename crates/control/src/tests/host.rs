@@ -142,6 +142,10 @@ impl PluginHost for TestHost {
 
 #[async_trait::async_trait]
 impl IngestHost for TestHost {
+    fn silent_sources(&self, _: Option<&str>) -> Vec<SilentSource> {
+        Vec::new()
+    }
+
     async fn send_test_event(&self, _: TestEvent) -> Result<TestDelivery, TestEventError> {
         Ok(TestDelivery::default())
     }

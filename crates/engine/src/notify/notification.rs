@@ -26,16 +26,22 @@ pub enum NotificationKind {
     Rejecting,
     /// A tenant has used most of a limit.
     Approaching,
+    /// A source has accepted no event for its `expect_every`.
+    Silent,
+    /// A silent source has accepted an event.
+    Resumed,
 }
 
 impl NotificationKind {
     /// The event types of all kinds, in order.
-    pub const TYPES: [&str; 5] = [
+    pub const TYPES: [&str; 7] = [
         "hookgate.destination.failing",
         "hookgate.destination.recovered",
         "hookgate.key.parked",
         "hookgate.source.rejecting",
         "hookgate.limit.approaching",
+        "hookgate.source.silent",
+        "hookgate.source.recovered",
     ];
 
     pub(crate) fn name(self) -> &'static str {
@@ -101,6 +107,13 @@ impl Notification {
                 let ReportedUsage { limit, used, max } = self.usage.clone().unwrap_or_default();
                 let percent = used.saturating_mul(100) / max.max(1);
                 format!("The tenant {tenant} has used {percent}% of its limit {limit}.")
+            }
+            NotificationKind::Silent => {
+                let since = rfc3339(self.since);
+                format!("The source {tenant}/{source} has accepted no event since {since}.")
+            }
+            NotificationKind::Resumed => {
+                format!("The source {tenant}/{source} accepts events again.")
             }
             NotificationKind::Rejecting => {
                 format!("The source {tenant}/{source} is rejecting deliveries.")

@@ -75,22 +75,29 @@ impl<'a> Incident<'a> {
 
     pub async fn replace(&mut self, after: Option<KeyRecord>) -> Result<bool, ParkingError> {
         let before = std::mem::replace(&mut self.record, after.clone());
-        let change = Some(KeyChange {
-            id: self.id.clone(),
-            before,
-            after,
-            add: None,
-            remove: Vec::new(),
-        });
-        self.store
-            .write(vec![BacklogWrite {
-                change,
-                progress: None,
-            }])
-            .await
-            .pop()
-            .unwrap_or(Ok(false))
+        replace_record(self.store, &self.id, before, after).await
     }
+}
+
+/// Changes a record that has no entries. Returns `false` if it is no longer `before`.
+pub(super) async fn replace_record(
+    store: &dyn BacklogStore,
+    id: &BacklogId,
+    before: Option<KeyRecord>,
+    after: Option<KeyRecord>,
+) -> Result<bool, ParkingError> {
+    let change = Some(KeyChange {
+        id: id.clone(),
+        before,
+        after,
+        add: None,
+        remove: Vec::new(),
+    });
+    let write = BacklogWrite {
+        change,
+        progress: None,
+    };
+    store.write(vec![write]).await.pop().unwrap_or(Ok(false))
 }
 
 /// Returns the due times and keys of the incidents, earliest first.
@@ -98,7 +105,11 @@ pub(super) async fn due_incidents(
     store: &dyn BacklogStore,
 ) -> Result<Vec<(u64, String)>, ParkingError> {
     let mut all = Vec::new();
-    for destination in [ReservedKey::Incidents, ReservedKey::LimitIncidents] {
+    for destination in [
+        ReservedKey::Incidents,
+        ReservedKey::LimitIncidents,
+        ReservedKey::SilenceIncidents,
+    ] {
         all.extend(store.due(&destination.encode(), MAX_INCIDENTS).await?);
     }
     all.sort_by_key(|(due, _)| *due);

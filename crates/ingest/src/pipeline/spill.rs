@@ -61,9 +61,7 @@ impl Spill {
         };
         let mut limits = pending.quota().limits;
         // A provider disables a shared URL for all tenants when one tenant's limit causes errors.
-        limits
-            .max_stored
-            .take_if(|_| pending.source.account.is_some());
+        limits.max_stored.take_if(|_| pending.account.is_some());
         let (max_bytes, limit) = storage
             .admit_to_spill(tenant.as_str(), &limits, entry.size)
             .map_err(overloaded)?;

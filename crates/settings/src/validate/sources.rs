@@ -135,6 +135,7 @@ fn check_source(source: &Source, path: &KeyPath, problems: &mut Problems) {
     for (key, time) in [
         ("max_age", source.max_age),
         ("content_ttl", source.content_ttl),
+        ("expect_every", source.expect_every),
     ] {
         if time.is_some_and(|time| time.0.is_zero()) {
             problems.add_new(Problem::error(
@@ -209,6 +210,7 @@ fn source_settings(
             .account
             .as_deref()
             .and_then(|text| AccountSetting::parse(text).ok()?),
+        expect_every: source.expect_every.map(|time| time.0),
         signed_body: source.signed_body,
         max_age: source.max_age.map(|time| time.0),
         max_future: source.max_future.map_or(TOLERANCE, |time| time.0),

@@ -17,6 +17,7 @@ use hookgate_delivery::parking::command::{
 };
 use hookgate_delivery::parking::kept::KeptBodies;
 use hookgate_delivery::parking::{Parking as _, ParkingError};
+use hookgate_engine::notify::silence::{self, Observation, SourceActivity};
 use hookgate_engine::notify::store::report_source;
 use hookgate_history::Recorder;
 use hookgate_net::proxy::Proxy;
@@ -99,6 +100,25 @@ impl ParkingHandle {
         is_rejecting: bool,
     ) -> Result<bool, ParkingError> {
         report_source(&*self.0.backlog_store(), tenant, source, is_rejecting).await
+    }
+
+    /// Adds a gateway's observation of a source with `expect_every`. Returns `None` if the call is to be repeated.
+    pub async fn record_activity(
+        &self,
+        source: (&str, &str),
+        observed: Observation,
+    ) -> Result<Option<SourceActivity>, ParkingError> {
+        silence::record_activity(&*self.0.backlog_store(), source, observed).await
+    }
+
+    /// Removes the recorded activity of the source `TENANT/SOURCE`.
+    pub async fn forget_activity(&self, source: &str) -> Result<(), ParkingError> {
+        silence::forget_activity(&*self.0.backlog_store(), source).await
+    }
+
+    /// Returns the sources whose activity is recorded, as `TENANT/SOURCE`.
+    pub async fn watched_sources(&self) -> Result<Vec<String>, ParkingError> {
+        silence::watched_sources(&*self.0.backlog_store()).await
     }
 
     /// Returns a destination's pause and backlog.

@@ -362,6 +362,7 @@ pub fn source(telemetry: &Telemetry, name: &str, in_flight: InFlightPolicy) -> A
             redelivery_after: None,
             max_body: None,
             spills: false,
+            expect_every: None,
             history: hookgate_ingest::tenants::SourceHistory::default(),
         },
     })

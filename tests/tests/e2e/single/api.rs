@@ -20,6 +20,7 @@ mod schema;
 mod search;
 mod selectors;
 mod shared_store_faults;
+mod silence;
 mod states;
 mod store_faults;
 mod unmatched;

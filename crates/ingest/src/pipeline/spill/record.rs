@@ -190,6 +190,7 @@ impl SpillRecord {
             history: SourceHistory::default(),
             max_body: None,
             spills: true,
+            expect_every: None,
         }
     }
 

@@ -7,7 +7,9 @@ use async_trait::async_trait;
 use hookgate_backend::Backend as _;
 use hookgate_backend::delivery::Delivery;
 use hookgate_backend::store::claims;
-use hookgate_control::{EventClaim, IngestHost, TestDelivery, TestEvent, TestEventError};
+use hookgate_control::{
+    EventClaim, IngestHost, SilentSource, TestDelivery, TestEvent, TestEventError, Timestamp,
+};
 use hookgate_ingest::tenants::ReadySource;
 use hookgate_plugin_host::WasmPlugin;
 use hookgate_plugin_host::sample::{SampleError, SampleRequest, SampleValues, sign_test_event};
@@ -134,6 +136,21 @@ impl IngestHost for TenantHost {
             status: response.status,
             body: String::from_utf8_lossy(&response.body).into_owned(),
         })
+    }
+
+    fn silent_sources(&self, tenant: Option<&str>) -> Vec<SilentSource> {
+        let Some(gateway) = self.gateway.upgrade() else {
+            return Vec::new();
+        };
+        let all = gateway.silent_sources.load();
+        all.iter()
+            .filter(|source| tenant.is_none_or(|only| source.tenant.as_str() == only))
+            .map(|source| SilentSource {
+                tenant: source.tenant.to_string(),
+                name: source.name.to_string(),
+                since: Timestamp(source.since),
+            })
+            .collect()
     }
 
     fn claim_key(&self, event: &str) -> Option<String> {

@@ -77,12 +77,12 @@ async fn check_explains_each_mistake_in_a_binding_or_a_shared_source() {
 
 #[tokio::test]
 async fn auto_finds_the_account_of_each_provider() {
-    let mut file = String::new();
-    for plugin in ["stripe", "shopify", "slack"] {
-        file += &format!(
+    let source = |plugin| {
+        format!(
             "[tenants.platform.sources.{plugin}]\nplugin = '{plugin}'\nsecrets.secret = ['env:SECRET']\naccount = 'auto'\n"
-        );
-    }
+        )
+    };
+    let mut file = ["stripe", "shopify", "slack"].map(source).concat();
     file += "[tenants.acme.accounts]\n'platform/stripe' = ['acct_1']\n'platform/shopify' = ['Acme.myshopify.com']\n'platform/slack' = ['T1']\n";
     let site = SingleSite::new(&file);
     let gateway = site.serve().await;

@@ -1,0 +1,291 @@
+//! Decides for a whole fleet whether a source is silent, and reports each change once.
+//!
+//! A source with `expect_every` has one record in the parking store, which gateways change with conditional writes. A change
+//! between silent and not silent stays in the record until its incident has been written, so any gateway can finish the work of
+//! one that dies in between.
+
+use hookgate_delivery::parking::ParkingError;
+use hookgate_delivery::parking::backlog::record::{BacklogId, KeyRecord};
+use hookgate_delivery::parking::backlog::settings::BacklogSettings;
+use hookgate_delivery::parking::backlog::store::BacklogStore;
+use hookgate_interfaces::reserved::ReservedKey;
+use serde::{Deserialize, Serialize};
+
+use super::notification::{Notification, NotificationKind};
+use super::store::{Incident, IncidentStage, replace_record};
+use super::{MAX_INCIDENTS, MAX_SKEW};
+
+/// How often a change starts again because another gateway was first.
+const MAX_TRIES: usize = 8;
+
+/// One gateway's knowledge of a source. Times are milliseconds since the Unix epoch.
+#[derive(Debug, Clone, Copy)]
+pub struct Observation {
+    /// The time of the latest event that this gateway has accepted, or 0.
+    pub last_event_at: u64,
+    /// The number of milliseconds without an event after which the source is silent.
+    pub limit: u64,
+    /// The current time.
+    pub now: u64,
+}
+
+/// The state of a source in the fleet. Its JSON is part of the stored format.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SourceActivity {
+    /// The time of the latest event, or else the time from which the source has been watched.
+    pub last_event_at: u64,
+    /// Whether the source has been reported as silent.
+    pub is_silent: bool,
+    /// The start of the silence, and the time of the latest change of `is_silent`, until that change has its incident.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    unreported: Option<(u64, u64)>,
+}
+
+impl SourceActivity {
+    /// Returns the state that follows an observation. Without an earlier state, the time starts now.
+    pub fn after(before: Option<Self>, observed: Observation) -> Self {
+        let Observation { limit, now, .. } = observed;
+        let (mut since, was_silent) = before.map_or((now, false), |before| {
+            (before.last_event_at, before.is_silent)
+        });
+        if since > now + MAX_SKEW {
+            // The clock has been set back.
+            since = now;
+        }
+        let last_event_at = since.max(observed.last_event_at);
+        let is_silent = if was_silent {
+            last_event_at == since
+        } else {
+            now.saturating_sub(last_event_at) >= limit
+        };
+        let started_at = if is_silent { last_event_at } else { since };
+        Self {
+            last_event_at,
+            is_silent,
+            unreported: (is_silent != was_silent).then_some((started_at, now)),
+        }
+    }
+}
+
+fn record_id(key: &str) -> BacklogId {
+    BacklogId::new(key, &ReservedKey::SourceActivity.encode())
+}
+
+/// Leaves the notification of a change for a worker to send, unless that has been done.
+async fn report(
+    store: &dyn BacklogStore,
+    (tenant, source): (&str, &str),
+    is_silent: bool,
+    (since, at): (u64, u64),
+) -> Result<bool, ParkingError> {
+    let (key, kind) = if is_silent {
+        (
+            ReservedKey::SilenceStart(tenant, source),
+            NotificationKind::Silent,
+        )
+    } else {
+        (
+            ReservedKey::SilenceEnd(tenant, source),
+            NotificationKind::Resumed,
+        )
+    };
+    let mut incident = Incident::read(store, &key.encode()).await?;
+    let is_known = incident
+        .state
+        .as_ref()
+        .is_some_and(|(_, known)| known.since == since);
+    if is_known || !BacklogSettings::read(store).await?.is_enabled {
+        return Ok(true);
+    }
+    let notification = Notification {
+        kind,
+        owner: tenant.to_owned(),
+        tenant: tenant.to_owned(),
+        source: source.to_owned(),
+        since,
+        at,
+        ..Notification::default()
+    };
+    // Workers take incidents in the order of their due times, so a recovery follows its silence.
+    incident
+        .write(IncidentStage::Pending, &notification, at)
+        .await
+}
+
+/// Adds a gateway's observation to the stored state, and returns the result. Returns `None` if other gateways kept changing it.
+pub async fn record_activity(
+    store: &dyn BacklogStore,
+    (tenant, source): (&str, &str),
+    observed: Observation,
+) -> Result<Option<SourceActivity>, ParkingError> {
+    let id = record_id(&format!("{tenant}/{source}"));
+    for _ in 0..MAX_TRIES {
+        let record = store.record(&id).await?;
+        let json = record
+            .as_ref()
+            .and_then(|record| record.incident.as_deref());
+        let before: Option<SourceActivity> = json.map(serde_json::from_str).transpose()?;
+        if let Some(SourceActivity {
+            is_silent,
+            unreported: Some(times),
+            ..
+        }) = before
+            && !report(store, (tenant, source), is_silent, times).await?
+        {
+            continue;
+        }
+        let after = SourceActivity::after(before, observed);
+        if before == Some(after) {
+            return Ok(before);
+        }
+        let changed = KeyRecord {
+            id: id.clone(),
+            version: fastrand::i64(..),
+            incident: Some(serde_json::to_string(&after)?.into()),
+            ..KeyRecord::default()
+        };
+        if replace_record(store, &id, record, Some(changed)).await? && after.unreported.is_none() {
+            return Ok(Some(after));
+        }
+    }
+    Ok(None)
+}
+
+/// Removes the record of the source `TENANT/SOURCE`, so that its time starts again if it is ever watched again.
+pub async fn forget_activity(store: &dyn BacklogStore, source: &str) -> Result<(), ParkingError> {
+    let id = record_id(source);
+    while let Some(record) = store.record(&id).await? {
+        replace_record(store, &id, Some(record), None).await?;
+    }
+    Ok(())
+}
+
+/// Returns the sources that have a record, as `TENANT/SOURCE`.
+pub async fn watched_sources(store: &dyn BacklogStore) -> Result<Vec<String>, ParkingError> {
+    let records = store
+        .due(&ReservedKey::SourceActivity.encode(), MAX_INCIDENTS)
+        .await?;
+    Ok(records.into_iter().map(|(_, source)| source).collect())
+}
+
+pub(super) async fn forget_tenant(
+    store: &dyn BacklogStore,
+    tenant: &str,
+) -> Result<(), ParkingError> {
+    for source in watched_sources(store).await? {
+        if source.split('/').next() == Some(tenant) {
+            forget_activity(store, &source).await?;
+        }
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::store::due_incidents;
+    use super::*;
+    use crate::processing::testing::processor;
+    use crate::routing::Declaration;
+
+    const HOUR: u64 = 3_600_000;
+    const SOURCE: (&str, &str) = ("acme", "orders");
+
+    fn observation(last_event_at: u64, now: u64) -> Observation {
+        Observation {
+            last_event_at: last_event_at * HOUR,
+            limit: 10 * HOUR,
+            now: now * HOUR,
+        }
+    }
+
+    async fn is_silent(store: &dyn BacklogStore, last_event_at: u64, now: u64) -> bool {
+        let recorded = record_activity(store, SOURCE, observation(last_event_at, now));
+        recorded.await.unwrap().unwrap().is_silent
+    }
+
+    /// Returns the kind, the start and the time in hours of each incident, and removes it.
+    async fn take_incidents(store: &dyn BacklogStore) -> Vec<(NotificationKind, u64, u64)> {
+        let mut found = Vec::new();
+        for (_, key) in due_incidents(store).await.unwrap() {
+            let mut incident = Incident::read(store, &key).await.unwrap();
+            let (_, notification) = incident.state.take().unwrap();
+            found.push((
+                notification.kind,
+                notification.since / HOUR,
+                notification.at / HOUR,
+            ));
+            incident.replace(None).await.unwrap();
+        }
+        found
+    }
+
+    #[tokio::test]
+    async fn gateways_report_each_silence_and_its_end_once() {
+        let (work, _directory) = processor(Declaration::default());
+        let worker = work.backlog_worker().unwrap();
+        let store = &*worker.runtime.backlog.store;
+        assert!(!is_silent(store, 0, 100).await);
+        assert!(!is_silent(store, 105, 106).await);
+        // This gateway has had no event, or has restarted.
+        assert!(!is_silent(store, 0, 114).await);
+        assert_eq!(
+            tokio::join!(is_silent(store, 0, 115), is_silent(store, 105, 115)),
+            (true, true)
+        );
+        assert_eq!(
+            take_incidents(store).await,
+            [(NotificationKind::Silent, 105, 115)]
+        );
+        assert!(is_silent(store, 105, 200).await);
+        assert_eq!(
+            tokio::join!(is_silent(store, 201, 201), is_silent(store, 201, 201)),
+            (false, false)
+        );
+        assert!(is_silent(store, 201, 211).await);
+        let expected = [
+            (NotificationKind::Resumed, 105, 201),
+            (NotificationKind::Silent, 201, 211),
+        ];
+        assert_eq!(take_incidents(store).await, expected);
+        forget_tenant(store, "acme").await.unwrap();
+        assert!(!is_silent(store, 0, 500).await);
+        assert_eq!(take_incidents(store).await, []);
+    }
+
+    #[tokio::test]
+    async fn another_gateway_reports_the_change_of_one_that_has_died() {
+        let (work, _directory) = processor(Declaration::default());
+        let worker = work.backlog_worker().unwrap();
+        let store = &*worker.runtime.backlog.store;
+        let id = record_id("acme/orders");
+        let json = format!(
+            r#"{{"last_event_at":{HOUR},"is_silent":true,"unreported":[{HOUR},{}]}}"#,
+            11 * HOUR
+        );
+        let record = KeyRecord {
+            id: id.clone(),
+            incident: Some(json.into()),
+            ..KeyRecord::default()
+        };
+        assert!(
+            replace_record(store, &id, None, Some(record))
+                .await
+                .unwrap()
+        );
+        assert!(!is_silent(store, 12, 12).await);
+        let expected = [
+            (NotificationKind::Silent, 1, 11),
+            (NotificationKind::Resumed, 1, 12),
+        ];
+        assert_eq!(take_incidents(store).await, expected);
+    }
+
+    #[test]
+    fn a_clock_that_is_set_back_delays_a_silence_by_at_most_the_limit() {
+        let mut activity = SourceActivity::after(None, observation(0, 1000));
+        for (now, is_silent) in [(100, false), (109, false), (110, true)] {
+            activity = SourceActivity::after(Some(activity), observation(0, now));
+            assert_eq!(activity.is_silent, is_silent);
+        }
+    }
+}
