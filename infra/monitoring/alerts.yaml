@@ -158,6 +158,15 @@ groups:
           summary: A source is unavailable.
           description: The log names the missing plugin or secret.
 
+      - alert: HookgateSourceSilent
+        # `min`, because a gateway without a parking store counts only its own events.
+        expr: min by (job, tenant, source) (hookgate_source_silent) > 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: The source {{ $labels.tenant }}/{{ $labels.source }} has accepted no event for its expect_every.
+          description: Check the URL, the secret and the failed deliveries at the provider. See docs/guides/failures.md#silent-sources.
+
       - alert: HookgateClaimsUnsettled
         expr: sum by (job) (rate(hookgate_unsettled_total[5m])) > 0
         for: 10m

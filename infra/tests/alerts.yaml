@@ -154,6 +154,17 @@ HookgateSourcesUnavailable:
   quiet:
     hookgate_sources_unavailable{job="a"}: 0+0x60
 
+HookgateSourceSilent:
+  minute: 4
+  labels: { job: a, tenant: t, source: s }
+  firing:
+    hookgate_source_silent{job="a",instance="b",tenant="t",source="s"}: 1+0x60
+    hookgate_source_silent{job="a",instance="c",tenant="t",source="s"}: 1+0x60
+    hookgate_source_silent{job="a",instance="b",tenant="t",source="other"}: 0+0x60
+  quiet:
+    hookgate_source_silent{job="a",instance="b",tenant="t",source="s"}: 1+0x60
+    hookgate_source_silent{job="a",instance="c",tenant="t",source="s"}: 0+0x60
+
 HookgateClaimsUnsettled:
   minute: 13
   labels: { job: a }
