@@ -12,7 +12,7 @@ locals {
   ])
 
   # With the API, the gateways also read and change parked keys and pauses directly.
-  gateways_write_parking = local.api_has_worker || local.reports_rejections
+  gateways_write_parking = local.api_has_worker || local.reports_rejections || local.watches_sources
   gateways_use_parking   = module.inputs.worker != null && (local.gateways_write_parking || local.shares_rates || local.limits_storage)
 
   gateway_parking_statements = flatten([

@@ -457,6 +457,49 @@ run "gateways_without_the_api_use_the_parking_table_to_report_rejections" {
   }
 }
 
+run "expect_every_lets_the_gateways_write_to_the_parking_table_without_a_route" {
+  command = apply
+
+  variables {
+    api     = null
+    tenants = { acme = { github = { plugin = "github", secrets = { secret = ["GITHUB_WEBHOOK_SECRET"] }, expect_every = "6h" } } }
+    worker = {
+      image        = "registry.example/hookgate-worker:1.0.0"
+      destinations = { shop = { url = "https://shop.example.com" } }
+      routes       = [{ to = ["shop"] }]
+    }
+  }
+
+  assert {
+    condition     = strcontains(module.configuration.toml, "expect_every = \"6h\"\n") && length(regexall("\\[parking\\]", module.configuration.toml)) == 1
+    error_message = module.configuration.toml
+  }
+
+  assert {
+    condition     = local.gateway_parking_statements == module.worker[0].parking_statements
+    error_message = "The gateways must be able to write to the parking table."
+  }
+}
+
+run "expect_every_in_settings_gives_the_same_access" {
+  command = plan
+
+  variables {
+    api      = null
+    settings = { tenants = { acme = { sources = { other = { plugin = "github", secrets = { secret = ["env:GITHUB_WEBHOOK_SECRET"] }, expect_every = "6h" } } } } }
+    worker = {
+      image        = "registry.example/hookgate-worker:1.0.0"
+      destinations = { shop = { url = "https://shop.example.com" } }
+      routes       = [{ to = ["shop"] }]
+    }
+  }
+
+  assert {
+    condition     = local.gateway_parking != null && contains(local.gateway_parking_statements[0].Action, "dynamodb:PutItem")
+    error_message = "The gateways must be able to write to the parking table."
+  }
+}
+
 run "other_notifications_give_the_gateways_no_access" {
   command = plan
 

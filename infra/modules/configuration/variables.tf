@@ -283,7 +283,7 @@ variable "history" {
 }
 
 variable "parking" {
-  description = "Lets the gateways report `hookgate.source.rejecting`, share rates and read the size of backlogs. `toml` is the output `parking_toml` of modules/worker, and the gateways need its `parking_statements`. Omit it with `api.worker_toml`, which has the same section."
+  description = "Lets the gateways report rejecting and silent sources, share rates and read the size of backlogs. `toml` is the output `parking_toml` of modules/worker, and the gateways need its `parking_statements`. Omit it with `api.worker_toml`, which has the same section."
   type        = object({ toml = string })
   default     = null
 }

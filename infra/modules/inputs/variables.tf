@@ -26,6 +26,7 @@ variable "tenants" {
     redelivery_after   = optional(string)
     claim_ttl          = optional(string)
     content_ttl        = optional(string)
+    expect_every       = optional(string)
     signed_body        = optional(string)
     allow_weak_key     = optional(bool)
     keep_signature     = optional(bool)

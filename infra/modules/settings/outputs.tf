@@ -64,3 +64,8 @@ output "limits_storage" {
   description = "Whether `max_backlog` or `max_stored` is set, for which the gateways read the parking table."
   value       = anytrue([for key in local.accepted : can(regex("limits\\.max_(backlog|stored)$", key.pattern))])
 }
+
+output "watches_sources" {
+  description = "Whether a source has `expect_every`, for which the gateways write to the parking table."
+  value       = anytrue([for key in local.accepted : key.pattern == "tenants.*.sources.*.expect_every"])
+}
