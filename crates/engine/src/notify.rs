@@ -224,6 +224,8 @@ impl<'a, D: Deliver, P: Parking> Notifier<'a, D, P> {
             }
             let mut incident = Incident::read(store, &key).await?;
             match incident.state.take().filter(|_| incident.due() == due) {
+                Some((IncidentStage::Pending, end))
+                    if silence::awaits_its_start(store, &end).await? => {}
                 // A gateway reports a source even if nobody subscribes yet.
                 Some((IncidentStage::Pending, notification))
                     if notification.at + DAY > now || active.is_some() =>
@@ -294,8 +296,8 @@ impl<'a, D: Deliver, P: Parking> Notifier<'a, D, P> {
                 source: parked.source,
                 key: parked.key,
                 event_id: parked.event_id,
-                usage: None,
                 error: parked.error.unwrap_or_default(),
+                ..Notification::default()
             };
             let notified = self.emit(routing, &notification, &[]).await?;
             // Either the operator or the tenant may have to add the route.

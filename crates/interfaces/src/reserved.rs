@@ -33,10 +33,10 @@ pub enum ReservedKey<'a> {
     LimitIncident(&'a str, &'a str),
     /// The destination of the incidents about silent sources, which earlier releases could not read either.
     SilenceIncidents,
-    /// The ordering key of the notification that a source has fallen silent, by tenant and source.
-    SilenceStart(&'a str, &'a str),
+    /// The ordering key of the notification that a source has fallen silent, by tenant, source and the silence's start.
+    SilenceStart(&'a str, &'a str, u64),
     /// The ordering key of the notification that a silent source has recovered.
-    SilenceEnd(&'a str, &'a str),
+    SilenceEnd(&'a str, &'a str, u64),
     /// The destination whose key records have the time of each watched source's latest event. The key is `TENANT/SOURCE`.
     SourceActivity,
 }
@@ -57,10 +57,12 @@ impl ReservedKey<'_> {
             Self::LimitIncidents => "(limit-incidents)".to_owned(),
             Self::LimitIncident(tenant, limit) => format!("{LIMIT_INCIDENT}{tenant}/{limit}"),
             Self::SilenceIncidents => "(silence-incidents)".to_owned(),
-            Self::SilenceStart(tenant, source) => {
-                format!("{SILENCE_INCIDENT}start){tenant}/{source}")
+            Self::SilenceStart(tenant, source, since) => {
+                format!("{SILENCE_INCIDENT}start){tenant}/{source}/{since}")
             }
-            Self::SilenceEnd(tenant, source) => format!("{SILENCE_INCIDENT}end){tenant}/{source}"),
+            Self::SilenceEnd(tenant, source, since) => {
+                format!("{SILENCE_INCIDENT}end){tenant}/{source}/{since}")
+            }
             Self::SourceActivity => "(source-activity)".to_owned(),
         }
     }

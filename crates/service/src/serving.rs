@@ -26,6 +26,7 @@ use tokio_util::task::AbortOnDropHandle;
 use super::consumers::{self, ConsumerListenerConfig};
 use super::monitor::Monitor;
 use super::rate_sharing::RateSharing;
+use super::silence::SilenceTask;
 use super::{
     Addresses, Service, ServiceError, backlog_limit, erasure, payloads, process_limits, rejecting,
     usage,
@@ -174,6 +175,15 @@ impl Service {
         )))
     }
 
+    fn watch_silence(&self) -> SilenceTask {
+        let remote = self.remote_parking.clone().unwrap_or_default();
+        SilenceTask::start(
+            Arc::clone(&self.gateway),
+            Arc::clone(&self.worker.slot),
+            remote,
+        )
+    }
+
     /// Runs the periodic tasks until a signal arrives or the worker fails.
     async fn run_until_stopped(
         &self,
@@ -186,7 +196,6 @@ impl Service {
             () = backlog_limit::watch(&self.gateway, &self.worker.slot, &self.remote_parking) => Ok(()),
             () = Box::pin(erasure::watch(self)) => Ok(()),
             () = rejecting::watch(&self.gateway, &self.worker.slot, self.remote_parking.iter().flatten().next()) => Ok(()),
-            () = Box::pin(super::silence::watch(&self.gateway, &self.worker.slot, self.remote_parking.iter().flatten().next())) => Ok(()),
             foreign = self.worker.stores.watch(&self.readiness) => Err(ServiceError::from_error(&foreign)),
             () = self.gateway.telemetry.summarize() => Ok(()),
             Some(()) = OptionFuture::from(self.api.as_ref().map(|api| api.watch(&self.gateway, &self.readiness))) => Ok(()),
@@ -212,6 +221,7 @@ impl Service {
         );
         monitor.take(&self.backend_findings);
         let _usage_tasks = usage::start(self, &settings);
+        let silence = self.watch_silence();
         let payload_tasks = payloads::start(&self.gateway, &settings).await;
         let telemetry = || Arc::clone(&self.gateway.telemetry);
         let (stop_ingress, ingress_stopped) = watch::channel(());
@@ -261,6 +271,7 @@ impl Service {
             }
             drop(payload_tasks);
             let is_settled = self.gateway.drain(DRAIN).await;
+            silence.stop().await;
             self.worker.stop().await;
             self.gateway.log.history.close().await;
             is_settled

@@ -16,17 +16,22 @@ use hookgate_process::clock::millis;
 use hookgate_process::outage::OutageLog;
 use hookgate_telemetry::{OutcomeLabel, target};
 use hookgate_worker::hosted::ParkingHandle;
-use tokio::time::sleep;
+use tokio::sync::oneshot;
+use tokio::time::{sleep, timeout};
+use tokio_util::task::AbortOnDropHandle;
 
 use super::backends::Backends;
 
 const POLL: Duration = Duration::from_millis(500);
 
-/// The pause after a failure of the store.
-const RETRY: Duration = Duration::from_secs(5);
+/// The pause after a failure of the store. With [`POLL`], it is within [`GRACE`].
+const RETRY: Duration = Duration::from_secs(1);
+
+/// The time for which a shutdown waits for the store.
+const FLUSH_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The milliseconds that another gateway has to record an event that it accepted at the last moment.
-const GRACE: u64 = 1500;
+const GRACE: u64 = 2000;
 
 /// The longest time in milliseconds for which a gateway keeps an event to itself, or misses the end of a silence.
 const MAX_INTERVAL: u64 = 60_000;
@@ -45,6 +50,8 @@ struct WatchedSource {
     /// The fleet's state, as of `checked_at`.
     activity: Option<SourceActivity>,
     checked_at: u64,
+    /// The time of the latest failure of the store, or 0.
+    failed_at: u64,
 }
 
 impl WatchedSource {
@@ -53,9 +60,15 @@ impl WatchedSource {
     }
 
     fn observation(&self, now: u64) -> Observation {
+        // Other gateways may have events that they could not store.
+        let is_uncertain = now.abs_diff(self.failed_at) < millis(RETRY) + GRACE;
         Observation {
             last_event_at: self.last_event_at.min(now),
-            limit: self.expect_every().saturating_add(GRACE),
+            limit: if is_uncertain {
+                u64::MAX
+            } else {
+                self.expect_every().saturating_add(GRACE)
+            },
             now,
         }
     }
@@ -68,7 +81,7 @@ impl WatchedSource {
     }
 
     /// Returns whether this gateway has news for the fleet, or the fleet may have news for it.
-    fn is_due(&self, now: u64) -> bool {
+    fn is_due(&self, now: u64, is_stopping: bool) -> bool {
         let Some(known) = self.activity else {
             return true;
         };
@@ -76,7 +89,7 @@ impl WatchedSource {
         let interval = (self.expect_every() / 10).min(MAX_INTERVAL);
         let has_news = next.last_event_at != known.last_event_at;
         next.is_silent != known.is_silent
-            || (has_news && now.abs_diff(known.last_event_at) >= interval)
+            || (has_news && (is_stopping || now.abs_diff(known.last_event_at) >= interval))
             || (known.is_silent && now.abs_diff(self.checked_at) >= interval)
     }
 
@@ -150,6 +163,7 @@ impl SilenceWatcher<'_> {
                     last_event_at: 0,
                     activity: None,
                     checked_at: 0,
+                    failed_at: 0,
                 },
             };
             self.watched.insert(name, watched);
@@ -186,12 +200,16 @@ impl SilenceWatcher<'_> {
     }
 
     /// Stops at the first failure, after which the sources keep their last known state.
-    async fn check_sources(&mut self, store: Option<&ParkingHandle>) -> Result<(), Failure> {
+    async fn check_sources(
+        &mut self,
+        store: Option<&ParkingHandle>,
+        is_stopping: bool,
+    ) -> Result<(), Failure> {
         let now = self.gateway.clock.wall_ms();
         let mut due = Vec::new();
         for watched in self.watched.values_mut() {
             watched.count_events(now);
-            if watched.is_due(now) {
+            if watched.is_due(now, is_stopping) {
                 due.push(watched.check(store, now));
             }
         }
@@ -215,47 +233,86 @@ impl SilenceWatcher<'_> {
         silent.sort_unstable();
         self.gateway.silent_sources.store(Arc::new(silent));
     }
+
+    /// Never returns.
+    async fn watch(&mut self, find_store: impl Fn() -> Option<ParkingHandle>) {
+        let outage = OutageLog::new(Arc::clone(&self.gateway.clock));
+        let mut had_store = false;
+        loop {
+            self.follow_sources();
+            let store = find_store();
+            if store.is_some() && !std::mem::replace(&mut had_store, true) {
+                // A worker can start at a reload, and its store may know of an earlier silence.
+                for watched in self.watched.values_mut() {
+                    watched.activity = None;
+                }
+            }
+            let mut result = self.check_sources(store.as_ref(), false).await;
+            self.publish();
+            match &store {
+                Some(store) if result.is_ok() => result = self.forget_unwatched(store).await,
+                Some(_) => {}
+                None => self.unwatched.clear(),
+            }
+            if let Err(error) = &result {
+                let now = self.gateway.clock.wall_ms();
+                for watched in self.watched.values_mut() {
+                    watched.failed_at = now;
+                }
+                if !self.watched.is_empty()
+                    && let Some(line) = outage.failed("silence")
+                {
+                    tracing::warn!(target: target::MONITOR, %error, left_out = line.suppressed, "silent sources are not noticed until the parking store can be used");
+                }
+            }
+            sleep(if result.is_ok() { POLL } else { RETRY }).await;
+        }
+    }
 }
 
-/// Uses the parking store of the worker in this process, or else `remote`. Never returns.
-pub(super) async fn watch(
-    gateway: &Gateway<Backends>,
-    worker: &WorkerSlot,
-    remote: Option<&ParkingHandle>,
-) {
-    let outage = OutageLog::new(Arc::clone(&gateway.clock));
-    let mut watcher = SilenceWatcher {
-        gateway,
-        tenants: Arc::default(),
-        watched: HashMap::new(),
-        unwatched: Vec::new(),
-        has_listed: false,
-    };
-    let mut had_store = false;
-    loop {
-        watcher.follow_sources();
-        let local = worker.get().map(ParkingHandle::from_worker);
-        let store = local.as_ref().or(remote);
-        if store.is_some() && !std::mem::replace(&mut had_store, true) {
-            // A worker can start at a reload, and its store may know of an earlier silence.
-            watcher
-                .watched
-                .values_mut()
-                .for_each(|watched| watched.activity = None);
+/// The task that watches a gateway's sources.
+pub(super) struct SilenceTask {
+    stop: oneshot::Sender<()>,
+    task: AbortOnDropHandle<()>,
+}
+
+impl SilenceTask {
+    /// Uses the parking store of the worker in this process, or else `remote`.
+    pub fn start(
+        gateway: Arc<Gateway<Backends>>,
+        worker: WorkerSlot,
+        remote: Option<ParkingHandle>,
+    ) -> Self {
+        let (stop, stopped) = oneshot::channel();
+        let task = tokio::spawn(async move {
+            let store = || {
+                worker
+                    .get()
+                    .map(ParkingHandle::from_worker)
+                    .or_else(|| remote.clone())
+            };
+            let mut watcher = SilenceWatcher {
+                gateway: &gateway,
+                tenants: Arc::default(),
+                watched: HashMap::new(),
+                unwatched: Vec::new(),
+                has_listed: false,
+            };
+            tokio::select! {
+                () = watcher.watch(&store) => {}
+                _ = stopped => {}
+            }
+            let _ = watcher.check_sources(store().as_ref(), true).await;
+        });
+        Self {
+            stop,
+            task: AbortOnDropHandle::new(task),
         }
-        let mut result = watcher.check_sources(store).await;
-        watcher.publish();
-        match store {
-            Some(store) if result.is_ok() => result = watcher.forget_unwatched(store).await,
-            Some(_) => {}
-            None => watcher.unwatched.clear(),
-        }
-        if let Err(error) = &result
-            && !watcher.watched.is_empty()
-            && let Some(line) = outage.failed("silence")
-        {
-            tracing::warn!(target: target::MONITOR, %error, left_out = line.suppressed, "silent sources are not noticed until the parking store can be used");
-        }
-        sleep(if result.is_ok() { POLL } else { RETRY }).await;
+    }
+
+    /// Stores the time of the events that only this gateway knows of.
+    pub async fn stop(self) {
+        drop(self.stop);
+        let _ = timeout(FLUSH_TIMEOUT, self.task).await;
     }
 }

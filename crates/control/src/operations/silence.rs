@@ -35,6 +35,25 @@ pub struct EventGaps {
     pub suggested_expect_every: Option<String>,
 }
 
+/// Finds the newest event in a period, unless time runs out. No index has a shared source's events in all tenants, so the period
+/// is searched in parts of doubling length.
+fn newest(
+    find: &mut impl FnMut(Order, u64, u64) -> ApiResult<Option<u64>>,
+    start: u64,
+    mut until: u64,
+    is_late: impl Fn() -> bool,
+) -> ApiResult<Option<u64>> {
+    let mut length = 10 * MINUTE;
+    while until > start && !is_late() {
+        let since = until.saturating_sub(length).max(start);
+        if let Some(time) = find(Order::NewestFirst, since, until)? {
+            return Ok(Some(time));
+        }
+        (until, length) = (since, 2 * length);
+    }
+    Ok(None)
+}
+
 /// Finds the longest gap, from the latest event backwards. `find` returns the time of the oldest or the newest event from its
 /// second argument to before its third.
 ///
@@ -45,7 +64,7 @@ fn longest_gap(
     is_late: impl Fn() -> bool,
 ) -> ApiResult<EventGaps> {
     let start = now.saturating_sub(PERIOD);
-    let Some(latest) = find(Order::NewestFirst, start, now + 1)? else {
+    let Some(latest) = newest(&mut find, start, now + 1, &is_late)? else {
         return Ok(EventGaps::default());
     };
     let mut time = latest;
@@ -56,7 +75,7 @@ fn longest_gap(
             .max(start);
         if let Some(earlier) = find(Order::OldestFirst, window, time)? {
             time = earlier;
-        } else if let Some(earlier) = find(Order::NewestFirst, start, window)? {
+        } else if let Some(earlier) = newest(&mut find, start, window, &is_late)? {
             longest = time - earlier;
             time = earlier;
         } else {
@@ -160,6 +179,6 @@ mod tests {
             .collect();
         let (longest, _, searches) = gaps(&minutes);
         assert_eq!(longest, Some(46));
-        assert!(searches < 110, "{searches}");
+        assert!(searches < 130, "{searches}");
     }
 }

@@ -79,6 +79,9 @@ pub(crate) struct Notification {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub usage: Option<ReportedUsage>,
     pub error: String,
+    /// Whether a silence has ended because its source is no longer watched.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_unwatched: bool,
 }
 
 fn rfc3339(time: u64) -> String {
@@ -111,6 +114,9 @@ impl Notification {
             NotificationKind::Silent => {
                 let since = rfc3339(self.since);
                 format!("The source {tenant}/{source} has accepted no event since {since}.")
+            }
+            NotificationKind::Resumed if self.is_unwatched => {
+                format!("The silent source {tenant}/{source} is no longer watched.")
             }
             NotificationKind::Resumed => {
                 format!("The source {tenant}/{source} accepts events again.")

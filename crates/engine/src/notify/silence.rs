@@ -4,6 +4,7 @@
 //! between silent and not silent stays in the record until its incident has been written, so any gateway can finish the work of
 //! one that dies in between.
 
+use hookgate_delivery::clock::wall_ms;
 use hookgate_delivery::parking::ParkingError;
 use hookgate_delivery::parking::backlog::record::{BacklogId, KeyRecord};
 use hookgate_delivery::parking::backlog::settings::BacklogSettings;
@@ -71,45 +72,82 @@ fn record_id(key: &str) -> BacklogId {
     BacklogId::new(key, &ReservedKey::SourceActivity.encode())
 }
 
-/// Leaves the notification of a change for a worker to send, unless that has been done.
-async fn report(
-    store: &dyn BacklogStore,
+fn read_activity(record: Option<&KeyRecord>) -> Option<SourceActivity> {
+    // A damaged record is replaced.
+    serde_json::from_str(record?.incident.as_deref()?).ok()
+}
+
+fn notification(
     (tenant, source): (&str, &str),
     is_silent: bool,
     (since, at): (u64, u64),
-) -> Result<bool, ParkingError> {
-    let (key, kind) = if is_silent {
-        (
-            ReservedKey::SilenceStart(tenant, source),
-            NotificationKind::Silent,
-        )
-    } else {
-        (
-            ReservedKey::SilenceEnd(tenant, source),
-            NotificationKind::Resumed,
-        )
-    };
-    let mut incident = Incident::read(store, &key.encode()).await?;
-    let is_known = incident
-        .state
-        .as_ref()
-        .is_some_and(|(_, known)| known.since == since);
-    if is_known || !BacklogSettings::read(store).await?.is_enabled {
-        return Ok(true);
-    }
-    let notification = Notification {
-        kind,
+) -> Notification {
+    Notification {
+        kind: if is_silent {
+            NotificationKind::Silent
+        } else {
+            NotificationKind::Resumed
+        },
         owner: tenant.to_owned(),
         tenant: tenant.to_owned(),
         source: source.to_owned(),
         since,
         at,
         ..Notification::default()
+    }
+}
+
+/// Leaves a notification for a worker to send, unless that has been done.
+async fn report(
+    store: &dyn BacklogStore,
+    notification: &Notification,
+) -> Result<bool, ParkingError> {
+    let Notification {
+        tenant,
+        source,
+        since,
+        ..
+    } = notification;
+    let key = match notification.kind {
+        NotificationKind::Silent => ReservedKey::SilenceStart(tenant, source, *since),
+        _ => ReservedKey::SilenceEnd(tenant, source, *since),
     };
-    // Workers take incidents in the order of their due times, so a recovery follows its silence.
+    let mut incident = Incident::read(store, &key.encode()).await?;
+    if incident.state.is_some() || !BacklogSettings::read(store).await?.is_enabled {
+        return Ok(true);
+    }
     incident
-        .write(IncidentStage::Pending, &notification, at)
+        .write(IncidentStage::Pending, notification, notification.at)
         .await
+}
+
+/// Reports the change that a gateway has stored without its incident, if there is one.
+async fn report_change(
+    store: &dyn BacklogStore,
+    source: (&str, &str),
+    activity: Option<SourceActivity>,
+) -> Result<bool, ParkingError> {
+    match activity {
+        Some(SourceActivity {
+            is_silent,
+            unreported: Some(times),
+            ..
+        }) => report(store, &notification(source, is_silent, times)).await,
+        _ => Ok(true),
+    }
+}
+
+/// Returns whether a notification ends a silence whose start has yet to be sent, perhaps by another worker.
+pub(super) async fn awaits_its_start(
+    store: &dyn BacklogStore,
+    end: &Notification,
+) -> Result<bool, ParkingError> {
+    if end.kind != NotificationKind::Resumed {
+        return Ok(false);
+    }
+    let key = ReservedKey::SilenceStart(&end.tenant, &end.source, end.since);
+    let start = Incident::read(store, &key.encode()).await?;
+    Ok(matches!(start.state, Some((IncidentStage::Pending, _))))
 }
 
 /// Adds a gateway's observation to the stored state, and returns the result. Returns `None` if other gateways kept changing it.
@@ -121,17 +159,8 @@ pub async fn record_activity(
     let id = record_id(&format!("{tenant}/{source}"));
     for _ in 0..MAX_TRIES {
         let record = store.record(&id).await?;
-        let json = record
-            .as_ref()
-            .and_then(|record| record.incident.as_deref());
-        let before: Option<SourceActivity> = json.map(serde_json::from_str).transpose()?;
-        if let Some(SourceActivity {
-            is_silent,
-            unreported: Some(times),
-            ..
-        }) = before
-            && !report(store, (tenant, source), is_silent, times).await?
-        {
+        let before = read_activity(record.as_ref());
+        if !report_change(store, (tenant, source), before).await? {
             continue;
         }
         let after = SourceActivity::after(before, observed);
@@ -151,10 +180,27 @@ pub async fn record_activity(
     Ok(None)
 }
 
-/// Removes the record of the source `TENANT/SOURCE`, so that its time starts again if it is ever watched again.
-pub async fn forget_activity(store: &dyn BacklogStore, source: &str) -> Result<(), ParkingError> {
-    let id = record_id(source);
+/// Ends any silence of the source `TENANT/SOURCE`, and removes its record. Its time starts again if it is ever watched again.
+pub async fn forget_activity(store: &dyn BacklogStore, name: &str) -> Result<(), ParkingError> {
+    let id = record_id(name);
+    let source = name.split_once('/').unwrap_or_default();
     while let Some(record) = store.record(&id).await? {
+        let activity = read_activity(Some(&record));
+        if !report_change(store, source, activity).await? {
+            continue;
+        }
+        if let Some(SourceActivity {
+            last_event_at,
+            is_silent: true,
+            ..
+        }) = activity
+        {
+            let end = Notification {
+                is_unwatched: true,
+                ..notification(source, false, (last_event_at, wall_ms()))
+            };
+            report(store, &end).await?;
+        }
         replace_record(store, &id, Some(record), None).await?;
     }
     Ok(())
@@ -174,7 +220,10 @@ pub(super) async fn forget_tenant(
 ) -> Result<(), ParkingError> {
     for source in watched_sources(store).await? {
         if source.split('/').next() == Some(tenant) {
-            forget_activity(store, &source).await?;
+            let id = record_id(&source);
+            while let Some(record) = store.record(&id).await? {
+                replace_record(store, &id, Some(record), None).await?;
+            }
         }
     }
     Ok(())
@@ -278,6 +327,22 @@ mod tests {
             (NotificationKind::Resumed, 1, 12),
         ];
         assert_eq!(take_incidents(store).await, expected);
+    }
+
+    #[tokio::test]
+    async fn no_change_is_lost_or_overtakes_another_while_the_workers_are_down() {
+        let (work, _directory) = processor(Declaration::default());
+        let worker = work.backlog_worker().unwrap();
+        let store = &*worker.runtime.backlog.store;
+        for (last_event_at, now) in [(0, 1), (0, 11), (12, 12), (12, 22), (23, 23)] {
+            is_silent(store, last_event_at, now).await;
+        }
+        let end = notification(SOURCE, false, (HOUR, 12 * HOUR));
+        assert!(awaits_its_start(store, &end).await.unwrap());
+        let incidents = take_incidents(store).await;
+        let starts: Vec<_> = incidents.iter().map(|(_, since, _)| *since).collect();
+        assert_eq!(starts, [1, 1, 12, 12]);
+        assert!(!awaits_its_start(store, &end).await.unwrap());
     }
 
     #[test]

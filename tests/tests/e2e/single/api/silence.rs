@@ -73,16 +73,29 @@ async fn the_time_starts_again_for_a_source_that_was_not_watched_in_between() {
     let first = notification(&subscriber, 1).await;
     until_drained(&gateway).await;
     assert!(site.reload(&gateway, &sections(&subscriber, "")).await);
-    until("the series is removed", async || {
-        !gateway.page("/metrics").await.contains(METRIC)
-    })
-    .await;
+    let end = notification(&subscriber, 2).await;
+    assert_eq!(end["incident"], first["incident"]);
+    assert_contains(end["summary"].as_str().unwrap(), "no longer watched");
     assert!(
         site.reload(&gateway, &sections(&subscriber, "expect_every = '1s'"))
             .await
     );
-    let second = notification(&subscriber, 2).await;
+    let second = notification(&subscriber, 3).await;
     assert!(second["since"].as_str() > first["since"].as_str());
+}
+
+#[tokio::test]
+async fn a_shutdown_stores_the_time_of_the_latest_event() {
+    let subscriber = Application::start().await;
+    let site = site_with(&sections(&subscriber, "expect_every = '1h'"));
+    let gateway = site.serve().await;
+    gateway.until_metric(METRIC, 0).await;
+    let before = humantime::format_rfc3339_millis(std::time::SystemTime::now()).to_string();
+    send(&gateway, "acme", "a1").await;
+    gateway.stop().await;
+    site.edit("'1h'", "'1s'");
+    let _gateway = site.serve().await;
+    assert!(notification(&subscriber, 1).await["since"].as_str() >= Some(&*before));
 }
 
 #[tokio::test]
