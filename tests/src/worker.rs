@@ -237,6 +237,15 @@ impl Destination {
         until(&description, async || self.calls() >= count).await;
     }
 
+    /// Returns the idempotency key of each accepted request in order, including duplicates.
+    pub fn keys(&self) -> Vec<String> {
+        self.state()
+            .calls
+            .iter()
+            .map(|(key, _)| key.clone())
+            .collect()
+    }
+
     /// Returns the event of each accepted request in order, including duplicates.
     pub fn called(&self) -> Vec<String> {
         self.state()

@@ -14,6 +14,7 @@ pub(crate) mod parked_list;
 pub(crate) mod plugins;
 pub(crate) mod portal_links;
 pub(crate) mod preview;
+pub(crate) mod recovery;
 pub(crate) mod rejections;
 pub(crate) mod replays;
 pub(crate) mod routing;

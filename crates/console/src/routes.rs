@@ -20,8 +20,8 @@ use crate::pages::routing::RouteForm;
 use crate::pages::source_form::{self, SourceForm};
 use crate::pages::{
     accounts, audit, destinations, event, events, limits, overview, parked, parked_list, plugins,
-    portal_links, preview, rejections, replays, routing, sign_in, source, sources, tenant, tenants,
-    tokens,
+    portal_links, preview, recovery, rejections, replays, routing, sign_in, source, sources,
+    tenant, tenants, tokens,
 };
 use crate::session;
 use crate::view::layout::{self, Frame, Reply};
@@ -82,6 +82,7 @@ fn tenant_pages() -> Routes {
             "/sources/{object}",
             show(source::show).merge(act(source::send_test_event)),
         )
+        .route("/sources/{object}/recovery", act(recovery::start))
         .route("/sources/{object}/edit", edit::<SourceForm>())
         .route(
             "/sources/{object}/rotate",

@@ -118,7 +118,7 @@ fn tenant_rule(method: &str, segments: &[&str]) -> Option<Rule> {
             ]
             | ["sources" | "destinations" | "routes", "{name}"]
             | ["accounts", "{owner}", "{source}", "{account}"]
-            | ["sources", "{name}", "event-gaps"]
+            | ["sources", "{name}", "event-gaps" | "recovery"]
             | ["destinations", "{name}", "status"]
             | ["deliveries", "{delivery}"]
             | ["deliveries", "{delivery}", "preview" | "message"]
@@ -132,7 +132,7 @@ fn tenant_rule(method: &str, segments: &[&str]) -> Option<Rule> {
             ["replays" | "parked" | "portal-links"]
             | ["replays", "{replay}", "cancel"]
             | ["routes" | "destinations", "{name}", "preview"]
-            | ["sources", "{name}", "test"]
+            | ["sources", "{name}", "test" | "recovery"]
             | ["destinations", "{name}", "pause" | "resume" | "test"],
         ) => Rule::Owner,
         ("GET", ["queue"]) => Rule::Viewer,

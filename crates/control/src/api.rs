@@ -16,6 +16,7 @@ mod platform;
 mod plugins;
 mod portal;
 mod queue;
+mod recovery;
 mod rejections;
 mod replays;
 mod reply;
@@ -91,6 +92,7 @@ fn routes() -> OpenApiRouter<Arc<ApiState>> {
         .merge(portal::routes())
         .merge(status::routes())
         .merge(silence::routes())
+        .merge(recovery::routes())
         .merge(usage::routes())
         .merge(plugins::routes())
         .merge(platform::routes());

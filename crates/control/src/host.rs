@@ -4,6 +4,7 @@ pub(crate) mod delivery;
 pub(crate) mod ingest;
 pub(crate) mod plugins;
 pub(crate) mod preview;
+pub(crate) mod recovery;
 pub(crate) mod usage;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -18,6 +19,7 @@ use hookgate_sql::Location;
 use ingest::IngestHost;
 use ipnet::IpNet;
 use plugins::PluginHost;
+use recovery::RecoveryHost;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -95,7 +97,9 @@ pub struct QueueChoices {
 }
 
 /// The program that runs the tenants. Its methods may block.
-pub trait Host: PluginHost + IngestHost + DeliveryHost + Send + Sync + 'static {
+pub trait Host:
+    PluginHost + IngestHost + RecoveryHost + DeliveryHost + Send + Sync + 'static
+{
     /// Returns the current settings. A reload replaces the whole value.
     fn settings(&self) -> Arc<ControlSettings>;
 

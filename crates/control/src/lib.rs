@@ -60,6 +60,9 @@ pub use host::plugins::{PluginHost, StagedPlugin};
 pub use host::preview::{
     DestinationPreview, EventPreview, PreviewInput, RequestPreview, RoutePreview,
 };
+pub use host::recovery::{
+    RecoveryCounts, RecoveryHost, RecoveryHostError, RecoveryRun, RecoveryStatus,
+};
 pub use host::usage::{HistoryUsage, LimitUsage, Usage};
 pub use host::{
     ControlSettings, Host, Provider, ProviderOption, ProviderSecret, QueueChoices, SingleSignOn,

@@ -6,6 +6,7 @@
 pub mod erasure;
 pub mod notification;
 pub mod silence;
+pub mod source_records;
 pub mod store;
 #[cfg(test)]
 mod tests;

@@ -33,6 +33,7 @@ mod large;
 mod message;
 mod offload;
 mod outages;
+mod recovered;
 mod reject_log;
 mod settler;
 mod singleflight;
@@ -55,6 +56,7 @@ use hookgate_payloads::PayloadStore;
 use hookgate_plugin_host::SourceSetup;
 use hookgate_process::clock::SharedClock;
 use hookgate_telemetry::SharedTelemetry;
+use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 
 use crate::outcome::Outcome;
@@ -80,6 +82,8 @@ pub struct Gateway<B> {
     pub tenants: ArcSwap<Tenants>,
     /// The sources that are silent in the whole fleet, by name.
     pub silent_sources: ArcSwap<Vec<SilentSource>>,
+    /// Signals that a recovery has been requested at this gateway.
+    pub recovery_requests: watch::Sender<()>,
     /// The claim store and the queue.
     pub backend: Arc<B>,
     /// The source of wall-clock and monotonic time.
@@ -167,6 +171,7 @@ impl<B: Backend> GatewayBuilder<B> {
         Gateway {
             tenants: ArcSwap::default(),
             silent_sources: ArcSwap::default(),
+            recovery_requests: watch::Sender::new(()),
             backend,
             clock,
             telemetry,
@@ -287,6 +292,7 @@ impl<B: Backend> Gateway<B> {
             arrived,
             resource,
             tenants: is_shared.then(|| self.tenants.load_full()),
+            is_fetched: false,
         };
         let identified = if is_large {
             Box::pin(self.identifier.identify_large(source, authenticated)).await

@@ -5,6 +5,7 @@
 
 mod bindings;
 mod quota;
+mod recovery;
 mod rejections;
 
 use std::collections::HashMap;
@@ -24,6 +25,7 @@ use hookgate_telemetry::SourceMetrics;
 use hookgate_tls::ClientCertificateRule;
 use http::HeaderName;
 pub use quota::{RateLimit, TenantLimits, TenantQuota};
+pub use recovery::{ProviderWebhook, Recovery, RecoverySettings};
 pub use rejections::RejectionRate;
 use rpds::HashTrieMapSync;
 
@@ -422,6 +424,8 @@ pub struct SourcePolicy {
     pub spills: bool,
     /// The time without an accepted event after which the source is silent.
     pub expect_every: Option<Duration>,
+    /// How the provider is asked for missed events.
+    pub recovery: Option<Arc<Recovery>>,
 }
 
 /// A source's settings for the history.

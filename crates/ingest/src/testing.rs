@@ -109,6 +109,7 @@ pub fn policy() -> SourcePolicy {
         max_body: None,
         spills: false,
         expect_every: None,
+        recovery: None,
         history: crate::tenants::SourceHistory::default(),
     }
 }

@@ -39,6 +39,8 @@ pub enum ReservedKey<'a> {
     SilenceEnd(&'a str, &'a str, u64),
     /// The destination whose key records have the time of each watched source's latest event. The key is `TENANT/SOURCE`.
     SourceActivity,
+    /// The destination whose key records have the state of each source's recovery. The key is `TENANT/SOURCE`.
+    SourceRecovery,
 }
 
 impl ReservedKey<'_> {
@@ -64,6 +66,7 @@ impl ReservedKey<'_> {
                 format!("{SILENCE_INCIDENT}end){tenant}/{source}/{since}")
             }
             Self::SourceActivity => "(source-activity)".to_owned(),
+            Self::SourceRecovery => "(source-recovery)".to_owned(),
         }
     }
 

@@ -28,6 +28,8 @@ pub const HEADERS_CUT: &str = "headers-cut";
 pub const METADATA_ONLY: &str = "metadata-only";
 /// Flag: the event waited in the payload store before it was queued, so a later event may have overtaken it.
 pub const SPILLED: &str = "spilled";
+/// Flag: the gateway fetched the event from the provider, so its body may differ from the webhook's, and it has no signature.
+pub const RECOVERED: &str = "recovered";
 /// Flag: a replay job is sending this event from the history. No message in a queue has this flag.
 pub const REPLAYED: &str = "replayed";
 
@@ -153,7 +155,7 @@ pub struct Context<'a> {
     #[serde(deserialize_with = "borrowed::pairs")]
     pub headers: Vec<(Cow<'a, str>, Cow<'a, str>)>,
     /// The message's flags: any of [`POSSIBLE_DUPLICATE`], [`SAME_ID`], [`SAME_CONTENT`], [`HEADERS_CUT`],
-    /// [`METADATA_ONLY`], [`SPILLED`] and [`REPLAYED`].
+    /// [`METADATA_ONLY`], [`SPILLED`], [`RECOVERED`] and [`REPLAYED`].
     #[serde(borrow, skip_serializing_if = "Vec::is_empty", default)]
     #[serde(deserialize_with = "borrowed::list")]
     pub flags: Vec<Cow<'a, str>>,

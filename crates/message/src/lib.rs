@@ -29,7 +29,7 @@ mod text;
 pub use body::{Encoding, NotBase64};
 pub use context::{
     CONTEXT_VERSION, Context, HEADERS_CUT, KeptNames, METADATA_ONLY, POSSIBLE_DUPLICATE, Plugin,
-    REPLAYED, SAME_CONTENT, SAME_ID, SPILLED, queue_epoch, sender, tenant_version,
+    RECOVERED, REPLAYED, SAME_CONTENT, SAME_ID, SPILLED, queue_epoch, sender, tenant_version,
 };
 pub use headers::header;
 pub use identity::{EventId, Fingerprint, Identity, MAX_EVENT_ID, Name};

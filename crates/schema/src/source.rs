@@ -7,6 +7,9 @@ use hookgate_config::units::{Size, Time, Ttl};
 use serde::Deserialize;
 
 #[cfg(feature = "api")]
+use crate::RecoverSettings;
+use crate::RecoverTable;
+#[cfg(feature = "api")]
 use crate::api::{ClientCertificate, Secret};
 use crate::policy::{
     ClaimOutage, InFlightPolicy, KeyForm, NoEventId, Ordering, OverloadPolicy, Redelivery,
@@ -140,6 +143,9 @@ settings! {
         /// [reported as silent](../guides/failures.md#silent-sources). Default: none.
         pub expect_every: Option<Time>,
         api(Tenant, String, "The time without an accepted event after which the source is reported as silent, such as `1h`."),
+        /// How to ask the provider for the events that never arrived. Default: none.
+        pub recover: Option<RecoverTable>,
+        api(Tenant, RecoverSettings, "How to ask GitHub or Stripe for the events that never arrived."),
         /// Whether to accept keys shorter than 16 bytes. Default `false`.
         pub allow_weak_key: bool,
         api(Admin, bool, "Admin only. Whether keys shorter than 16 bytes are accepted."),

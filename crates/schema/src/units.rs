@@ -40,7 +40,7 @@ pub fn size<'de, D: Deserializer<'de>>(from: D) -> Result<Size, D::Error> {
 const MAX_INTERVAL: Duration = Duration::from_hours(365 * 24);
 
 /// A rate, as the time between two requests. Zero means no limit.
-#[derive(Clone, Copy, Hash, Deserialize)]
+#[derive(Debug, Clone, Copy, Hash, Deserialize)]
 #[serde(from = "EventRate")]
 pub struct RequestRate(pub Duration);
 

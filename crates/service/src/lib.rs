@@ -19,6 +19,7 @@ mod payloads;
 pub mod preview;
 mod process_limits;
 mod rate_sharing;
+mod recover;
 mod rejecting;
 mod reload;
 mod serving;

@@ -16,6 +16,7 @@ use hookgate_process::signals::StopSignals;
 use hookgate_settings::tls::TlsListener;
 use hookgate_settings::{Role, Settings};
 use hookgate_telemetry::target;
+use hookgate_worker::hosted::ParkingHandle;
 use hookgate_worker::watcher;
 use tokio::net::TcpListener;
 use tokio::signal::unix::{SignalKind, signal};
@@ -184,6 +185,19 @@ impl Service {
         )
     }
 
+    async fn recover_missed_events(&self) {
+        let remote = || self.remote_parking.clone().unwrap_or_default();
+        let store = || {
+            self.worker
+                .slot
+                .get()
+                .map(ParkingHandle::from_worker)
+                .or_else(remote)
+        };
+        let fetch = || self.live.load().loaded.settings.fetch.clone();
+        super::recover::watch(&self.gateway, store, fetch).await;
+    }
+
     /// Runs the periodic tasks until a signal arrives or the worker fails.
     async fn run_until_stopped(
         &self,
@@ -196,6 +210,7 @@ impl Service {
             () = backlog_limit::watch(&self.gateway, &self.worker.slot, &self.remote_parking) => Ok(()),
             () = Box::pin(erasure::watch(self)) => Ok(()),
             () = rejecting::watch(&self.gateway, &self.worker.slot, self.remote_parking.iter().flatten().next()) => Ok(()),
+            () = Box::pin(self.recover_missed_events()) => Ok(()),
             foreign = self.worker.stores.watch(&self.readiness) => Err(ServiceError::from_error(&foreign)),
             () = self.gateway.telemetry.summarize() => Ok(()),
             Some(()) = OptionFuture::from(self.api.as_ref().map(|api| api.watch(&self.gateway, &self.readiness))) => Ok(()),

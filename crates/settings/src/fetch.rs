@@ -13,6 +13,7 @@ use rustls::pki_types::pem::PemObject;
 
 use super::LoadedConfig;
 use super::problem::{KeyPath, Problem, Problems};
+use super::settings::FetchSettings;
 
 impl LoadedConfig {
     /// Creates the cache that fetches providers' keys over HTTPS. Returns `None` if no source has `key_hosts`, and the
@@ -47,6 +48,19 @@ impl LoadedConfig {
             Some(KeyCache::new(Box::new(https), roots, clock, telemetry)),
             problems,
         )
+    }
+}
+
+impl FetchSettings {
+    /// Reads the certificate authorities that requests to providers trust. The error is a message for the operator.
+    pub fn roots(&self) -> Result<Arc<RootCertStore>, String> {
+        let Some(path) = &self.certificate_authorities else {
+            return Ok(hookgate_net::tls::shared_system_roots());
+        };
+        let (roots, mut problems) = read(path);
+        problems
+            .pop()
+            .map_or(Ok(Arc::new(roots)), |problem| Err(problem.what))
     }
 }
 

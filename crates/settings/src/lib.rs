@@ -26,6 +26,7 @@ mod loops;
 mod policy;
 mod proxy;
 mod queue;
+pub mod recover;
 #[cfg(test)]
 mod reference;
 pub mod retention;

@@ -190,6 +190,7 @@ pub(super) fn policy(
         max_body: None,
         spills: false,
         expect_every: source.expect_every,
+        recovery: None,
         history: source.history.clone(),
         redelivery_after: source
             .redelivery

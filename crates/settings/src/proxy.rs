@@ -43,7 +43,7 @@ impl Settings {
         let fetches = self
             .sources
             .iter()
-            .any(|source| !source.key_hosts.is_empty());
+            .any(|source| !source.key_hosts.is_empty() || source.recovery.is_some());
         let sections = [
             ("aws", uses_aws && self.secrets_at.proxy.is_none()),
             ("fetch", fetches && self.fetch.proxy.is_none()),

@@ -438,6 +438,8 @@ pub struct SourceSettings {
     pub ordering: Ordering,
     /// The time without an accepted event after which the source is silent.
     pub expect_every: Option<Duration>,
+    /// How the provider is asked for missed events.
+    pub recovery: Option<crate::recover::UnreadRecovery>,
     /// The location of an event's account, if the source is shared.
     pub account: Option<crate::accounts::AccountSetting>,
     /// The location of the ordering key. If `None`, the plugin decides.
@@ -480,12 +482,13 @@ pub struct SourceSettings {
 }
 
 impl SourceSettings {
-    /// Returns the references to the source's secrets, and to the authority of its client certificates.
+    /// Returns the references to the source's secrets, the authority of its client certificates, and its recovery's credential.
     pub fn references(&self) -> impl Iterator<Item = &SecretRef> {
         self.secrets
             .values()
             .flatten()
             .chain(&self.senders.authority)
+            .chain(self.recovery.iter().map(|recovery| &recovery.credential))
     }
 
     /// Returns the key path of this source's table in the configuration.

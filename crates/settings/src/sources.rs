@@ -90,7 +90,7 @@ impl LoadedConfig {
         let mut quotas = BTreeMap::new();
         let mut trials = PassedTrials::default();
         let mut build = |settings: &SourceSettings| {
-            let (state, policy, found) = prepare(
+            let (mut state, mut policy, mut found) = prepare(
                 settings,
                 &self.settings,
                 plugins,
@@ -98,6 +98,13 @@ impl LoadedConfig {
                 context,
                 &mut trials,
             );
+            if let Some(recovery) = &settings.recovery {
+                policy.recovery = Some(recovery.read(&settings.path(), environment, &mut found));
+                // Each reload reads the credential again.
+                if let Ok(ready) = &mut state {
+                    ready.secrets_digest = None;
+                }
+            }
             problems.add_all(found);
             let metrics = context.telemetry.source(&settings.tenant, &settings.name);
             let tenant = settings.tenant.clone();
@@ -161,7 +168,7 @@ fn prepare(
         policy.spills,
         settings,
     ));
-    problems.extend(unshared_silence(source, settings));
+    problems.extend(without_parking_store(source, settings));
     let secrets = secrets::read(source, manifest, environment, &path, &mut problems);
     problems.extend(policy::check(source, &policy, &provider, &settings.timing));
     let senders = source
@@ -199,19 +206,34 @@ fn prepare(
     (state, policy, problems)
 }
 
-/// Warns of an `expect_every` if the gateway has no parking store, in which the time of the latest event is kept.
-fn unshared_silence(source: &SourceSettings, settings: &Settings) -> Option<Problem> {
+/// Warns of the keys whose state is kept in the parking store, if the gateway has none.
+fn without_parking_store(source: &SourceSettings, settings: &Settings) -> Vec<Problem> {
     let sections = &settings.worker.sections;
-    source.expect_every.and(sections.parking_directory())?;
-    let hint = if !sections.delivers() {
-        "add a destination, or set the workers' `parking.table` or `parking.database` here too"
-    } else if settings.role == Role::Gateway {
-        "omit `--role`, or set `parking.table` or `parking.database`"
-    } else {
-        return None;
+    let hint = match sections.parking_directory() {
+        Some(_) if !sections.delivers() => {
+            "add a destination, or set the workers' `parking.table` or `parking.database` here too"
+        }
+        Some(_) if settings.role == Role::Gateway => {
+            "omit `--role`, or set `parking.table` or `parking.database`"
+        }
+        _ => return Vec::new(),
     };
-    let message = "the gateway has no parking store, so it sends no notification, counts only its own events, and starts the time again at a restart";
-    Some(Problem::warning(source.path().then("expect_every"), message).hint(hint))
+    let silence = "it sends no notification, counts only its own events, and starts the time again at a restart";
+    let keys = [
+        source.expect_every.map(|_| ("expect_every", silence)),
+        source
+            .recovery
+            .as_ref()
+            .map(|_| ("recover", "it recovers nothing")),
+    ];
+    let warning = |(key, effect)| {
+        Problem::warning(
+            source.path().then(key),
+            format!("the gateway has no parking store, so {effect}"),
+        )
+        .hint(hint)
+    };
+    keys.into_iter().flatten().map(warning).collect()
 }
 
 fn unavailable<'a>(errors: impl IntoIterator<Item = &'a Problem>) -> UnavailableSource {

@@ -64,6 +64,8 @@ pub struct Telemetry {
     slow_responses: Counter,
     same_id: Family<SourceLabels, Counter>,
     silent: Family<SourceLabels, Gauge>,
+    recovery_failing: Family<SourceLabels, Gauge>,
+    recovered: Family<SourceLabels, Counter>,
     account_events: Family<labels::AccountLabels, Counter>,
     unclaimed: Family<SourceLabels, Counter>,
     redelivered: Family<SourceLabels, Counter>,
@@ -250,6 +252,25 @@ impl Telemetry {
             limit,
         };
         self.increment(tenant, &self.limited, labels);
+    }
+
+    /// Records whether a source's latest recovery has failed. `None` removes the series.
+    pub fn recovery_failing(&self, source: &SourceMetrics, is_failing: Option<bool>) {
+        let labels = source.labels();
+        match is_failing {
+            Some(is_failing) => {
+                _ = self
+                    .recovery_failing
+                    .get_or_create(&labels)
+                    .set(is_failing.into());
+            }
+            None => _ = self.recovery_failing.remove(&labels),
+        }
+    }
+
+    /// Counts a missed event that has been fetched, or whose redelivery has been requested.
+    pub fn recovered(&self, source: &SourceMetrics) {
+        self.increment(&source.tenant, &self.recovered, source.labels());
     }
 
     /// Records whether a source is silent. `None` removes the series of a source that is no longer watched.

@@ -47,6 +47,8 @@ impl Default for Telemetry {
             slow_responses: Counter::default(),
             same_id: Family::default(),
             silent: Family::default(),
+            recovery_failing: Family::default(),
+            recovered: Family::default(),
             account_events: Family::default(),
             unclaimed: Family::default(),
             redelivered: Family::default(),
@@ -93,19 +95,7 @@ impl Default for Telemetry {
             Unit::Seconds,
             steps,
         );
-        all.register_source_steps();
-        all.register();
-        all.register_changes();
-        all.register_listeners();
-        all.register_backends();
-        all.register_limits();
-        all.consumers.clone().register(&mut all.registry);
-        all.history.clone().register(&mut all.registry);
-        all.control.clone().register(&mut all.registry);
-        all.certificates.clone().register(&mut all.registry);
-        hookgate_trace::register_metrics(&mut all.registry);
-        all.payloads.clone().register(&mut all.registry);
-        all.usage.clone().register(&mut all.registry);
+        all.register_all();
         all
     }
 }
@@ -123,6 +113,42 @@ impl Telemetry {
             "Total time spent in each processing step, by source",
             Unit::Seconds,
             source_steps.seconds,
+        );
+    }
+
+    fn register_all(&mut self) {
+        self.register_source_steps();
+        self.register();
+        self.register_missed_events();
+        self.register_changes();
+        self.register_listeners();
+        self.register_backends();
+        self.register_limits();
+        self.consumers.clone().register(&mut self.registry);
+        self.history.clone().register(&mut self.registry);
+        self.control.clone().register(&mut self.registry);
+        self.certificates.clone().register(&mut self.registry);
+        hookgate_trace::register_metrics(&mut self.registry);
+        self.payloads.clone().register(&mut self.registry);
+        self.usage.clone().register(&mut self.registry);
+    }
+
+    fn register_missed_events(&mut self) {
+        let to = &mut self.registry;
+        to.register(
+            "source_silent",
+            "1 while a source has accepted no event for its `expect_every`, in the whole fleet",
+            self.silent.clone(),
+        );
+        to.register(
+            "recovered_events",
+            "Missed events that recovery has fetched, or whose redelivery it has requested",
+            self.recovered.clone(),
+        );
+        to.register(
+            "recovery_failing",
+            "1 if the latest scheduled recovery of a source has failed, at any gateway",
+            self.recovery_failing.clone(),
         );
     }
 
@@ -257,11 +283,6 @@ impl Telemetry {
             "separate_queue_depth",
             "Messages in each separate SQS queue, as of the last poll",
             self.separate_depth.clone(),
-        );
-        to.register(
-            "source_silent",
-            "1 while a source has accepted no event for its `expect_every`, in the whole fleet",
-            self.silent.clone(),
         );
     }
 

@@ -24,6 +24,8 @@ fn used() -> Telemetry {
     telemetry.key_matched(&source, "secret", 0);
     telemetry.same_id(&source);
     telemetry.source_silent(&source, Some(true));
+    telemetry.recovery_failing(&source, Some(true));
+    telemetry.recovered(&source);
     telemetry.account_event(&source, "bound");
     telemetry.signed_age(-1500);
     telemetry.unclaimed(&source);

@@ -7,6 +7,7 @@ pub(super) mod destinations;
 pub(super) mod objects;
 pub(super) mod plugins;
 mod print;
+mod recover;
 mod settings;
 mod tenant_queue;
 pub(super) mod tenants;

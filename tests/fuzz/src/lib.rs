@@ -68,6 +68,7 @@ pub fn policy(ordering: Ordering, same_id: SameIdPolicy) -> SourcePolicy {
         max_body: None,
         spills: false,
         expect_every: None,
+        recovery: None,
         history: hookgate_ingest::tenants::SourceHistory::default(),
     }
 }

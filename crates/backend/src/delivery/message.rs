@@ -7,8 +7,8 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use hookgate_message::{
     CONTEXT_VERSION, Context, Encoding, HEADERS_CUT, MAX_ATTRIBUTES, METADATA_ONLY, Message,
-    NONCHARACTERS, Name, POSSIBLE_DUPLICATE, Plugin, SAME_CONTENT, SAME_ID, SPILLED, attribute,
-    is_queue_text,
+    NONCHARACTERS, Name, POSSIBLE_DUPLICATE, Plugin, RECOVERED, SAME_CONTENT, SAME_ID, SPILLED,
+    attribute, is_queue_text,
 };
 use hookgate_trace::Trace;
 use http::header::CONNECTION;
@@ -100,6 +100,8 @@ pub struct Flags {
     pub metadata_only: bool,
     /// The event comes from the spill.
     pub spilled: bool,
+    /// The gateway has fetched the event from the provider.
+    pub recovered: bool,
 }
 
 impl Envelope<'_> {
@@ -268,6 +270,7 @@ impl Envelope<'_> {
             (self.flags.same_content, SAME_CONTENT),
             (is_cut, HEADERS_CUT),
             (self.flags.metadata_only, METADATA_ONLY),
+            (self.flags.recovered, RECOVERED),
         ];
         let flags = flags.into_iter().filter(|(set, _)| *set);
         json.extend_from_slice(b"],\"flags\":");

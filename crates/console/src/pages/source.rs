@@ -12,7 +12,7 @@ use serde_json::json;
 use super::schema_form::label;
 use super::silence;
 use super::source_form::{provider, provider_notes};
-use super::{events, rejections};
+use super::{events, recovery, rejections};
 use crate::client::{Problem, Result};
 use crate::model::{List, TenantObject};
 use crate::view::components::{action_button, confirmation, empty};
@@ -64,6 +64,10 @@ pub(crate) async fn show(visit: Arc<Visit>) -> Result<Reply> {
     let deliveries = deliveries(&visit).await;
     let silent = silence::warning(&visit).await;
     let suggestion = silence::suggestion(&visit).await;
+    let recovery = match source.settings.recover {
+        Some(_) => Some(recovery::status(&visit).await),
+        None => None,
+    };
     let url = visit.link(&path);
     let can_edit = visit.can_act() && source.managed_by == ManagedBy::Api;
     let body = html! {
@@ -94,7 +98,8 @@ pub(crate) async fn show(visit: Arc<Visit>) -> Result<Reply> {
                 }
             }
         }
-        div data-refresh=[deliveries.is_ok().then_some(2)] { @match &deliveries { Ok(markup) => (markup), Err(problem) => (problem) } }
+        @if recovery.is_some() && (visit.is_admin() || can_edit) { (recovery::form(&visit)) }
+        div data-refresh=[deliveries.is_ok().then_some(2)] { @if let Some(recovery) = &recovery { (recovery) } @match &deliveries { Ok(markup) => (markup), Err(problem) => (problem) } }
     };
     let actions = html! {
         a.button href=(with_query(&visit.link("/events"), &[("source", &source.name)])) { "Events" }

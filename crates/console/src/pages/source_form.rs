@@ -24,7 +24,7 @@ use crate::visit::{Visit, segment, with_query};
 const GENERIC: [&str; 5] = ["standard-webhooks", "hmac", "signature", "token", "jwt"];
 
 /// The keys that get no input under "Other settings", because they depend on the provider or are left to the API.
-const OMITTED: [&str; 23] = [
+const OMITTED: [&str; 24] = [
     "plugin",
     "secrets",
     "key_forms",
@@ -48,6 +48,7 @@ const OMITTED: [&str; 23] = [
     "allow_weak_key",
     "keep_signature",
     "client_certificate",
+    "recover",
 ];
 
 pub(super) async fn provider(visit: &Visit, name: &str) -> Result<Provider> {
@@ -189,6 +190,40 @@ fn monitoring(suggestion: Option<&str>) -> Section {
     Section::collapsed("Monitoring", [silent_after.help(help.trim_end())])
 }
 
+/// The section is empty for a provider whose events cannot be recovered.
+fn recovery(provider: &str, is_admin: bool) -> Section {
+    let credential = |label: &str, is_multiline| {
+        let kind = InputKind::Secret(SecretInput {
+            is_multiline,
+            ..SecretInput::default()
+        });
+        Input::new(&["recover", "credential"], label, kind)
+    };
+    let mut inputs = match provider {
+        "github" => vec![
+            credential("Token, or the app's private key", true).help("With it, Hookgate asks GitHub to redeliver the events that never arrived."),
+            input("recover.webhook", "Webhook").example("repos/OWNER/REPOSITORY/hooks/ID").help("Or orgs/ORGANIZATION/hooks/ID. An app needs its client id instead."),
+            input("recover.app_id", "App's client id"),
+        ],
+        "stripe" => vec![
+            credential("API key", false).help("With it, Hookgate fetches the events that never arrived. It must be able to read events and webhook endpoints."),
+            input("recover.webhook", "Endpoint's id").example("we_123"),
+        ],
+        _ => Vec::new(),
+    };
+    if is_admin && provider == "github" {
+        inputs.push(
+            input("recover.api_url", "Enterprise Server's API")
+                .example("https://github.example.com/api/v3"),
+        );
+        inputs.push(input(
+            "recover.allow_private",
+            "Allow a private address for that API",
+        ));
+    }
+    Section::collapsed("Recovery of missed events", inputs)
+}
+
 fn senders() -> Section {
     let allowed = input("allow_from", "Allowed addresses").example("192.0.2.0/24, 2001:db8::/32");
     Section::collapsed(
@@ -239,6 +274,7 @@ impl ObjectForm for SourceForm {
             Section::collapsed("More options of the provider", optional),
             handling(),
             monitoring(suggestion.as_deref()),
+            recovery(&provider.name, visit.is_admin()),
             senders(),
         ];
         add_others::<SourceSettings>(&mut draft.sections, &OMITTED, visit.is_admin());

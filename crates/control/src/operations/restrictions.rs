@@ -124,6 +124,20 @@ impl TenantObject for SourceSettings {
         }
     }
 
+    /// Another URL would receive the stored credential.
+    fn remove_admin_value(&mut self) -> Option<ApiError> {
+        let recover = self.recover.as_mut()?;
+        let field = match (recover.api_url.take(), recover.allow_private.take()) {
+            (Some(_), _) => "recover.api_url",
+            (None, Some(true)) => "recover.allow_private",
+            (None, _) => return None,
+        };
+        Some(ApiError::forbidden(
+            field,
+            "only an admin token may set this field",
+        ))
+    }
+
     fn settle_expiry(&mut self, now: u64) -> ApiResult<()> {
         let will_be_empty = |values: &[Secret]| {
             !values.is_empty() && values.iter().all(|value| value.expires_at().is_some())

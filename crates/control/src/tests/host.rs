@@ -141,6 +141,17 @@ impl PluginHost for TestHost {
 }
 
 #[async_trait::async_trait]
+impl RecoveryHost for TestHost {
+    async fn recovery(
+        &self,
+        _: (&str, &str),
+        _: Option<(u64, bool)>,
+    ) -> Result<RecoveryStatus, RecoveryHostError> {
+        Ok(RecoveryStatus::default())
+    }
+}
+
+#[async_trait::async_trait]
 impl IngestHost for TestHost {
     fn silent_sources(&self, _: Option<&str>) -> Vec<SilentSource> {
         Vec::new()

@@ -25,7 +25,7 @@ pub async fn erase_notifications(
             remove_incident(&*store, &key, tenant).await?;
         }
     }
-    super::silence::forget_tenant(&*store, tenant).await?;
+    super::source_records::erase_tenant(&*store, tenant).await?;
     let backlog = Backlog::new(store);
     for id in operator_keys(&*backlog.store).await? {
         remove_entries(backlog.open(&id.key, &id.destination).await?, tenant).await?;

@@ -6,15 +6,15 @@
 
 use hookgate_delivery::clock::wall_ms;
 use hookgate_delivery::parking::ParkingError;
-use hookgate_delivery::parking::backlog::record::{BacklogId, KeyRecord};
 use hookgate_delivery::parking::backlog::settings::BacklogSettings;
 use hookgate_delivery::parking::backlog::store::BacklogStore;
 use hookgate_interfaces::reserved::ReservedKey;
 use serde::{Deserialize, Serialize};
 
+use super::MAX_SKEW;
 use super::notification::{Notification, NotificationKind};
-use super::store::{Incident, IncidentStage, replace_record};
-use super::{MAX_INCIDENTS, MAX_SKEW};
+use super::source_records::SourceRecords;
+use super::store::{Incident, IncidentStage};
 
 /// How often a change starts again because another gateway was first.
 const MAX_TRIES: usize = 8;
@@ -66,15 +66,6 @@ impl SourceActivity {
             unreported: (is_silent != was_silent).then_some((started_at, now)),
         }
     }
-}
-
-fn record_id(key: &str) -> BacklogId {
-    BacklogId::new(key, &ReservedKey::SourceActivity.encode())
-}
-
-fn read_activity(record: Option<&KeyRecord>) -> Option<SourceActivity> {
-    // A damaged record is replaced.
-    serde_json::from_str(record?.incident.as_deref()?).ok()
 }
 
 fn notification(
@@ -156,24 +147,17 @@ pub async fn record_activity(
     (tenant, source): (&str, &str),
     observed: Observation,
 ) -> Result<Option<SourceActivity>, ParkingError> {
-    let id = record_id(&format!("{tenant}/{source}"));
+    let name = format!("{tenant}/{source}");
     for _ in 0..MAX_TRIES {
-        let record = store.record(&id).await?;
-        let before = read_activity(record.as_ref());
+        let record = SourceRecords::of_activity(store).read(&name).await?;
+        let before = record.value;
         if !report_change(store, (tenant, source), before).await? {
             continue;
         }
         let after = SourceActivity::after(before, observed);
-        if before == Some(after) {
-            return Ok(before);
-        }
-        let changed = KeyRecord {
-            id: id.clone(),
-            version: fastrand::i64(..),
-            incident: Some(serde_json::to_string(&after)?.into()),
-            ..KeyRecord::default()
-        };
-        if replace_record(store, &id, record, Some(changed)).await? && after.unreported.is_none() {
+        if before == Some(after)
+            || (record.replace(Some(&after)).await? && after.unreported.is_none())
+        {
             return Ok(Some(after));
         }
     }
@@ -182,10 +166,10 @@ pub async fn record_activity(
 
 /// Ends any silence of the source `TENANT/SOURCE`, and removes its record. Its time starts again if it is ever watched again.
 pub async fn forget_activity(store: &dyn BacklogStore, name: &str) -> Result<(), ParkingError> {
-    let id = record_id(name);
     let source = name.split_once('/').unwrap_or_default();
-    while let Some(record) = store.record(&id).await? {
-        let activity = read_activity(Some(&record));
+    loop {
+        let record = SourceRecords::of_activity(store).read(name).await?;
+        let activity = record.value;
         if !report_change(store, source, activity).await? {
             continue;
         }
@@ -201,36 +185,20 @@ pub async fn forget_activity(store: &dyn BacklogStore, name: &str) -> Result<(),
             };
             report(store, &end).await?;
         }
-        replace_record(store, &id, Some(record), None).await?;
+        if record.replace(None).await? {
+            return Ok(());
+        }
     }
-    Ok(())
 }
 
 /// Returns the sources that have a record, as `TENANT/SOURCE`.
 pub async fn watched_sources(store: &dyn BacklogStore) -> Result<Vec<String>, ParkingError> {
-    let records = store
-        .due(&ReservedKey::SourceActivity.encode(), MAX_INCIDENTS)
-        .await?;
-    Ok(records.into_iter().map(|(_, source)| source).collect())
-}
-
-pub(super) async fn forget_tenant(
-    store: &dyn BacklogStore,
-    tenant: &str,
-) -> Result<(), ParkingError> {
-    for source in watched_sources(store).await? {
-        if source.split('/').next() == Some(tenant) {
-            let id = record_id(&source);
-            while let Some(record) = store.record(&id).await? {
-                replace_record(store, &id, Some(record), None).await?;
-            }
-        }
-    }
-    Ok(())
+    SourceRecords::of_activity(store).sources().await
 }
 
 #[cfg(test)]
 mod tests {
+    use super::super::source_records::erase_tenant;
     use super::super::store::due_incidents;
     use super::*;
     use crate::processing::testing::processor;
@@ -296,7 +264,7 @@ mod tests {
             (NotificationKind::Silent, 201, 211),
         ];
         assert_eq!(take_incidents(store).await, expected);
-        forget_tenant(store, "acme").await.unwrap();
+        erase_tenant(store, "acme").await.unwrap();
         assert!(!is_silent(store, 0, 500).await);
         assert_eq!(take_incidents(store).await, []);
     }
@@ -306,21 +274,12 @@ mod tests {
         let (work, _directory) = processor(Declaration::default());
         let worker = work.backlog_worker().unwrap();
         let store = &*worker.runtime.backlog.store;
-        let id = record_id("acme/orders");
-        let json = format!(
-            r#"{{"last_event_at":{HOUR},"is_silent":true,"unreported":[{HOUR},{}]}}"#,
-            11 * HOUR
-        );
-        let record = KeyRecord {
-            id: id.clone(),
-            incident: Some(json.into()),
-            ..KeyRecord::default()
-        };
-        assert!(
-            replace_record(store, &id, None, Some(record))
-                .await
-                .unwrap()
-        );
+        let stored = serde_json::json!({ "last_event_at": HOUR, "is_silent": true, "unreported": [HOUR, 11 * HOUR] });
+        let record = SourceRecords::of_activity(store)
+            .read("acme/orders")
+            .await
+            .unwrap();
+        assert!(record.replace(Some(&stored)).await.unwrap());
         assert!(!is_silent(store, 12, 12).await);
         let expected = [
             (NotificationKind::Silent, 1, 11),

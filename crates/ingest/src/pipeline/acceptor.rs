@@ -159,6 +159,11 @@ impl<B: Backend> Acceptor<B> {
                 },
             };
             pending = other_event;
+            match Box::pin(self.match_fetched(&mut pending)).await {
+                Ok(true) => continue,
+                Ok(false) => {}
+                Err(outcome) => return guard.publish(outcome),
+            }
             if let Err(outcome) = self.identifier.use_distinct_key(&mut pending) {
                 return guard.publish(outcome);
             }

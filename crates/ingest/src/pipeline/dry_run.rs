@@ -50,6 +50,7 @@ impl<B: Backend> Gateway<B> {
             arrived,
             resource: Arc::new(()),
             tenants: Some(self.tenants.load_full()),
+            is_fetched: false,
         };
         let pending = self
             .identifier

@@ -55,6 +55,8 @@ pub(super) struct AuthenticatedDelivery {
     pub(super) resource: DeliveryResource,
     /// The current bindings, if the source is shared.
     pub(super) tenants: Option<Arc<Tenants>>,
+    /// Whether recovery has fetched the event.
+    pub(super) is_fetched: bool,
 }
 
 impl AuthenticatedDelivery {
@@ -124,6 +126,7 @@ impl Identifier {
             verified,
             arrived,
             resource,
+            is_fetched,
             ..
         } = authenticated;
         let policy = &source.policy;
@@ -193,11 +196,19 @@ impl Identifier {
             prepared: None,
             _resource: resource,
         };
+        self.complete(&mut pending, rules, is_fetched);
+        Ok(pending)
+    }
+
+    /// Derives the group and the flags, and builds the message of a large body.
+    fn complete(&self, pending: &mut PendingEvent, rules: &IdentityRules, is_fetched: bool) {
         pending.derive_group();
         pending.flags.same_content =
-            rules.unsigned.contains(&EventPart::Id) && self.is_under_other_id(&pending);
-        self.messages.prepare_if_large(&mut pending);
-        Ok(pending)
+            rules.unsigned.contains(&EventPart::Id) && self.is_under_other_id(pending);
+        if is_fetched {
+            pending.mark_as_fetched();
+        }
+        self.messages.prepare_if_large(pending);
     }
 
     /// Identifies the event of a large body on another thread. The response deadline starts once there is memory for its message.
@@ -239,7 +250,9 @@ impl Identifier {
     /// Logs and counts a newly accepted event whose content recently arrived under another id. This is the only symptom
     /// of a provider that changes the id on every retry, which turns each retry into a new event.
     pub(super) fn detect_unstable_id(&self, pending: &PendingEvent, outcome: &Outcome) {
-        let is_new = matches!(outcome, Outcome::Accepted(_)) && !pending.by_content;
+        let is_new = matches!(outcome, Outcome::Accepted(_))
+            && !pending.by_content
+            && !pending.flags.recovered;
         let source = pending.source.names();
         let now = self.clock.wall_ms();
         let content = &pending.fingerprint.0;
@@ -310,7 +323,7 @@ impl Identifier {
             && claim
                 .accepted_at
                 .is_some_and(|at| time().abs_diff(at) / 1000 > pending.ttl.as_secs());
-        if redelivers || is_past_ttl {
+        if (redelivers && !pending.flags.recovered) || is_past_ttl {
             Recurrence::Redelivery
         } else {
             Recurrence::Duplicate
@@ -328,7 +341,7 @@ impl Identifier {
     /// because of its id, so it is also counted and logged as a warning.
     pub(super) fn duplicate(&self, pending: &PendingEvent, claim: Claim) -> Outcome {
         let id = pending.event.id.as_deref().unwrap_or("none");
-        if pending.content.matches_claim(&claim) {
+        if pending.flags.recovered || pending.content.matches_claim(&claim) {
             tracing::debug!(
                 target: target::PIPELINE,
                 id, event = pending.key.public_id(), "a duplicate, not sent"

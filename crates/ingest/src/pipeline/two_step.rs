@@ -105,7 +105,9 @@ impl<B: Backend> Acceptor<B> {
         pending: &mut PendingEvent,
         guard: &LeaderGuard,
     ) -> Result<Lease, StepResult> {
-        let forwards = pending.source.policy.claim_outage == ClaimOutage::Forward;
+        // A fetched event can wait for the claim store.
+        let forwards =
+            pending.source.policy.claim_outage == ClaimOutage::Forward && !pending.flags.recovered;
         self.check_pending_settlement(store, pending).await?;
         if forwards
             && self

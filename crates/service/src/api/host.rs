@@ -4,6 +4,7 @@ mod delivery;
 mod ingest;
 mod parked;
 mod plugins;
+mod recovery;
 
 use std::collections::HashMap;
 use std::sync::atomic::Ordering::Release;

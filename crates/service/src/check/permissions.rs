@@ -110,13 +110,13 @@ async fn table_of_gateway(settings: &Settings, table: &DynamoParking) -> Vec<Pro
     if settings.worker.sections.limit_scope() == LimitScope::Fleet {
         problems.extend(table.probe_rate_reports().await.problems(&at));
     }
-    let watches_silence = settings
+    let must_write = settings
         .sources
         .iter()
-        .any(|source| source.expect_every.is_some());
+        .any(|source| source.expect_every.is_some() || source.recovery.is_some());
     for mut problem in Box::pin(table.probe_writes()).await.problems(&at) {
         // Only the workers' routes show whether anybody subscribes to the notification.
-        if settings.api.is_none() && !watches_silence && problem.severity == Severity::Error {
+        if settings.api.is_none() && !must_write && problem.severity == Severity::Error {
             problem.severity = Severity::Warning;
             problem = problem
                 .hint("allow this action if you use the notification `hookgate.source.rejecting`");

@@ -12,6 +12,7 @@ use hookgate_schema::{Ordering, Redelivery, Source, parse_display_name};
 use super::{fixed, public_url};
 use crate::accounts::AccountSetting;
 use crate::problem::{KeyPath, Problem, Problems};
+use crate::recover::UnreadRecovery;
 use crate::senders::SenderSettings;
 use crate::settings::{SourceSettings, TOLERANCE, source_path};
 use crate::units::Ttl;
@@ -61,7 +62,8 @@ pub(super) fn sources(
             let source_name = name(source, &path, "", problems);
             if let (Some(tenant), Some(name)) = (&tenant_name, source_name) {
                 let default_ttl = config.store.claim_ttl;
-                all.push(source_settings(
+                let recovery = UnreadRecovery::new(written, &path, directory, problems);
+                let settings = source_settings(
                     tenant.clone(),
                     name,
                     written,
@@ -71,7 +73,11 @@ pub(super) fn sources(
                     ),
                     SenderSettings::new(written, &path, directory, problems),
                     directory,
-                ));
+                );
+                all.push(SourceSettings {
+                    recovery,
+                    ..settings
+                });
             }
         }
     }
@@ -211,6 +217,7 @@ fn source_settings(
             .as_deref()
             .and_then(|text| AccountSetting::parse(text).ok()?),
         expect_every: source.expect_every.map(|time| time.0),
+        recovery: None,
         signed_body: source.signed_body,
         max_age: source.max_age.map(|time| time.0),
         max_future: source.max_future.map_or(TOLERANCE, |time| time.0),

@@ -7,6 +7,7 @@ use http::{HeaderValue, Method, header};
 use serde_json::{Value, json};
 
 use super::client::ApiClient;
+use super::recover::RecoverArgs;
 use super::settings::{SettingsArgs, read_secret};
 use super::{ApiArgs, ApiCommand, ObjectName, name, print};
 use crate::cli::admin_client::AdminClientError;
@@ -74,9 +75,9 @@ pub enum ObjectCommand {
 pub struct NamedObject {
     /// The object's tenant and name
     #[arg(value_name = "TENANT/NAME")]
-    object: ObjectName,
+    pub(super) object: ObjectName,
     #[command(flatten)]
-    api: ApiArgs,
+    pub(super) api: ApiArgs,
 }
 
 /// The arguments of `create` and `update`.
@@ -120,6 +121,8 @@ pub enum SourcesCommand {
         #[arg(long, value_name = "DURATION", default_value = "24h")]
         overlap: String,
     },
+    /// Ask GitHub or Stripe for the events that never arrived. The run continues if this command is interrupted
+    Recover(RecoverArgs),
 }
 
 /// The subcommands of `routes` that call the API.
@@ -244,6 +247,7 @@ impl ApiCommand for SourcesCommand {
         match self {
             Self::List(named) => SOURCES.list(&named.api.connect()?, &named.tenant, out),
             Self::Object(command) => (command, SOURCES).call(out, err),
+            Self::Recover(arguments) => arguments.call(out, err),
             Self::Rotate {
                 named,
                 value,

@@ -363,6 +363,7 @@ pub fn source(telemetry: &Telemetry, name: &str, in_flight: InFlightPolicy) -> A
             max_body: None,
             spills: false,
             expect_every: None,
+            recovery: None,
             history: hookgate_ingest::tenants::SourceHistory::default(),
         },
     })

@@ -14,6 +14,7 @@ mod permissions;
 mod plugins;
 mod queues;
 mod rates;
+mod recover;
 mod remote_commands;
 mod route_preview;
 mod schema;

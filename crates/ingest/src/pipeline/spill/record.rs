@@ -191,6 +191,7 @@ impl SpillRecord {
             max_body: None,
             spills: true,
             expect_every: None,
+            recovery: None,
         }
     }
 

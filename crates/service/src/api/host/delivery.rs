@@ -56,7 +56,7 @@ fn assumed_remains(error: ParkingError, has_worker: bool) -> Result<ParkingRemai
 }
 
 impl TenantHost {
-    fn parking(&self) -> Result<ParkingHandle, DeliveryError> {
+    pub(super) fn parking(&self) -> Result<ParkingHandle, DeliveryError> {
         let local = self
             .worker
             .upgrade()

@@ -1,6 +1,7 @@
 //! Tests the reports about sources that have `expect_every`.
 
 use hookgate_backends::postgres::Postgres;
+use hookgate_tests::sign;
 
 use super::*;
 
@@ -90,7 +91,10 @@ async fn a_shutdown_stores_the_time_of_the_latest_event() {
     let site = site_with(&sections(&subscriber, "expect_every = '1h'"));
     let gateway = site.serve().await;
     gateway.until_metric(METRIC, 0).await;
-    let before = humantime::format_rfc3339_millis(std::time::SystemTime::now()).to_string();
+    let started = sign::now();
+    until("a second has passed", async || sign::now() > started).await;
+    let now = std::time::Duration::from_secs(sign::now());
+    let before = humantime::format_rfc3339_millis(std::time::UNIX_EPOCH + now).to_string();
     send(&gateway, "acme", "a1").await;
     gateway.stop().await;
     site.edit("'1h'", "'1s'");

@@ -1,0 +1,94 @@
+//! Shows the recovery of a source's missed events, and starts a run.
+
+use std::sync::Arc;
+
+use hookgate_control::{RecoveryRun, RecoveryStatus, Timestamp};
+use maud::{Markup, html};
+use serde_json::json;
+
+use crate::client::{Problem, Result};
+use crate::view::components::notice;
+use crate::view::format::{ago, count, time};
+use crate::view::layout::Reply;
+use crate::visit::{Visit, segment};
+
+/// The periods that the form offers, in hours.
+const PERIODS: [(u64, &str); 5] = [
+    (1, "The last hour"),
+    (24, "The last day"),
+    (72, "The last 3 days"),
+    (168, "The last 7 days"),
+    (720, "The last 30 days"),
+];
+
+fn source_path(visit: &Visit) -> String {
+    format!("/sources/{}", segment(&visit.object))
+}
+
+fn run_facts(visit: &Visit, title: &str, run: &RecoveryRun) -> Markup {
+    let counts = run.counts;
+    html! {
+        div.whole {
+            dt { (title) }
+            dd {
+                @if run.finished_at.is_some() { "Finished " (ago(run.finished_at, visit.now)) ". " } @else { "In progress. " }
+                (count(counts.undelivered, "event")) " not delivered since " (time(run.since)) " UTC: "
+                (counts.recovered) @if run.dry_run { " can be recovered, " } @else { " recovered, " }
+                (counts.known) " already here, " (counts.abandoned) " not recoverable."
+                @if let Some(end) = counts.waiting_until { " Waiting for a limit until " (time(end)) " UTC." }
+                @if let Some(error) = &run.error {
+                    @let (message, hint) = error.split_once("\nhint: ").map_or((&**error, None), |(message, hint)| (message, Some(hint)));
+                    (notice("warn", message, hint))
+                }
+            }
+        }
+    }
+}
+
+/// Returns the state of the source's recovery, which changes while the page is open.
+pub(super) async fn status(visit: &Visit) -> Markup {
+    let status: Result<RecoveryStatus> =
+        visit.get(&format!("{}/recovery", source_path(visit))).await;
+    html! {
+        h2 { "Recovery of missed events" }
+        @match &status {
+            Err(problem) => (problem),
+            Ok(status) => dl.card.facts {
+                @if let Some(run) = &status.scheduled { (run_facts(visit, "Latest scheduled run", run)) }
+                @if let Some(run) = &status.requested { (run_facts(visit, "Latest requested run", run)) }
+                div.whole { dt { "Turned on" } dd { (ago(status.enabled_at, visit.now)) } }
+            },
+        }
+    }
+}
+
+pub(super) fn form(visit: &Visit) -> Markup {
+    html! {
+        form.card.stack method="post" action=(visit.link(&format!("{}/recovery", source_path(visit)))) {
+            label {
+                span { "Ask the provider for the events that were missed in" }
+                select name="hours" { @for (hours, name) in PERIODS { option value=(hours) selected[hours == 24] { (name) } } }
+            }
+            div.actions {
+                button.button name="action" value="count" { "Count them" }
+                button.button.primary name="action" value="recover" { "Recover them" }
+            }
+        }
+    }
+}
+
+pub(crate) async fn start(visit: Arc<Visit>) -> Result<Reply> {
+    let hours = visit
+        .fields
+        .get("hours")
+        .and_then(|hours| hours.parse::<u32>().ok());
+    let hours = hours.ok_or_else(|| Problem::invalid("hours", "choose a period"))?;
+    let request = json!({
+        "since": Timestamp(visit.now.saturating_sub(u64::from(hours) * 3_600_000)),
+        "count_only": visit.fields.get("action") != Some("recover"),
+    });
+    let _: RecoveryStatus = visit
+        .post(&format!("{}/recovery", source_path(&visit)), &request)
+        .await?;
+    Ok(Reply::Redirect(visit.link(&source_path(&visit))))
+}

@@ -1,0 +1,72 @@
+//! The interface to the recovery of missed webhooks.
+
+use async_trait::async_trait;
+use hookgate_schema::api::Timestamp;
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+/// Reads and starts a source's recovery.
+#[async_trait]
+pub trait RecoveryHost {
+    /// Returns the state of a source's recovery. With `request`, first asks for a run that reaches back to that time, and is a
+    /// dry run or not.
+    async fn recovery(
+        &self,
+        source: (&str, &str),
+        request: Option<(u64, bool)>,
+    ) -> Result<RecoveryStatus, RecoveryHostError>;
+}
+
+/// The reason why a recovery cannot be read or started.
+#[derive(Debug)]
+pub enum RecoveryHostError {
+    /// The source, or the run that is in progress, does not allow it.
+    Conflict(&'static str),
+    /// The parking store has failed.
+    Unavailable,
+}
+
+/// The state of a source's recovery. Its JSON is also a stored format.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct RecoveryStatus {
+    /// The time at which recovery was turned on. Scheduled runs reach back no further.
+    pub enabled_at: Option<Timestamp>,
+    /// The time up to which scheduled runs have looked for missed events.
+    pub checked_until: Option<Timestamp>,
+    /// The current or latest scheduled run.
+    pub scheduled: Option<RecoveryRun>,
+    /// The current or latest requested run.
+    pub requested: Option<RecoveryRun>,
+}
+
+/// One search for missed events.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct RecoveryRun {
+    /// The time at which the run was requested or scheduled.
+    pub created_at: Timestamp,
+    /// The start of the period that it searches. It is never before the oldest claims.
+    pub since: Timestamp,
+    /// Whether it only counts the missed events.
+    pub dry_run: bool,
+    /// The time at which it ended.
+    pub finished_at: Option<Timestamp>,
+    /// The reason why it has failed.
+    pub error: Option<String>,
+    /// Its progress.
+    pub counts: RecoveryCounts,
+}
+
+/// The progress of a run. If another gateway continues the run, the numbers start again.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct RecoveryCounts {
+    /// The events that the provider lists as not delivered.
+    pub undelivered: u64,
+    /// Those of them that had arrived nevertheless.
+    pub known: u64,
+    /// Those that have been fetched and queued, or whose redelivery has been requested. A dry run only counts them.
+    pub recovered: u64,
+    /// Those that cannot be recovered: too old, too large, or requested too often.
+    pub abandoned: u64,
+    /// The time until which the run waits for the provider's rate limit or the tenant's limits.
+    pub waiting_until: Option<Timestamp>,
+}

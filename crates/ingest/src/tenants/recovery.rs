@@ -1,0 +1,59 @@
+//! The settings with which a source asks its provider for missed events.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use hookgate_config::secret::SecretValue;
+
+/// A webhook at a provider.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum ProviderWebhook {
+    /// The webhook of a GitHub repository or organization, by its path in the API.
+    GitHub(String),
+    /// The webhook of a GitHub App, by the app's id.
+    GitHubApp(String),
+    /// A Stripe endpoint, by its id.
+    Stripe(String),
+}
+
+impl ProviderWebhook {
+    /// Returns its path or its id.
+    pub fn id(&self) -> &str {
+        let (Self::GitHub(id) | Self::GitHubApp(id) | Self::Stripe(id)) = self;
+        id
+    }
+}
+
+/// The validated keys of `recover`, without the credential.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct RecoverySettings {
+    /// The webhook whose events are recovered.
+    pub webhook: ProviderWebhook,
+    /// The URL of the provider's API, without a final slash.
+    pub api_url: String,
+    /// Whether that URL may have a private address.
+    pub allow_private: bool,
+    /// The time between two runs.
+    pub every: Duration,
+    /// The minimum time between two requests.
+    pub request_interval: Duration,
+}
+
+/// A source's recovery.
+#[derive(Debug, Clone)]
+pub struct Recovery {
+    /// Its settings.
+    pub settings: RecoverySettings,
+    /// The credential, or the reason why it cannot be read.
+    pub credential: Result<Arc<SecretValue>, String>,
+}
+
+impl PartialEq for Recovery {
+    fn eq(&self, other: &Self) -> bool {
+        let [own, others] =
+            [self, other].map(|one| one.credential.as_deref().map(SecretValue::expose));
+        self.settings == other.settings && own == others
+    }
+}
+
+impl Eq for Recovery {}

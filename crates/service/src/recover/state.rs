@@ -1,0 +1,170 @@
+//! The stored state of a source's recovery: its cursor, its lease and its latest runs. Times are milliseconds since the Unix epoch.
+
+use hookgate_control::{RecoveryCounts, RecoveryRun, RecoveryStatus, Timestamp};
+use hookgate_delivery::parking::ParkingError;
+use hookgate_engine::notify::source_records::SourceRecords;
+use hookgate_ingest::tenants::{RecoverySettings, Source};
+use hookgate_process::clock::millis;
+use hookgate_worker::hosted::ParkingHandle;
+use serde::{Deserialize, Serialize};
+
+/// The time that each scheduled run searches again, because a provider may list an event late.
+const OVERLAP: u64 = 10 * 60_000;
+
+/// The missed events that a later run must look at again.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Unfinished {
+    /// The time of the oldest.
+    pub since: u64,
+    /// The time at which the first of them is due.
+    pub due_at: u64,
+}
+
+impl Unfinished {
+    pub fn merge(one: Option<Self>, other: Option<Self>) -> Option<Self> {
+        one.into_iter().chain(other).reduce(|a, b| Self {
+            since: a.since.min(b.since),
+            due_at: a.due_at.min(b.due_at),
+        })
+    }
+}
+
+/// Its JSON is part of the stored format.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct RecoveryState {
+    /// The webhook to which the state belongs.
+    webhook: String,
+    pub status: RecoveryStatus,
+    unfinished: Option<Unfinished>,
+    /// The task that runs now, and the end of its lease.
+    pub(super) lease: Option<(u64, u64)>,
+    /// The time at which the next scheduled run is due.
+    pub(super) next_at: u64,
+}
+
+/// Returns the earliest time of which all events still have their claims, also at the end of a long run.
+pub(super) fn oldest_claim(source: &Source, now: u64) -> u64 {
+    now.saturating_sub(millis(source.policy.claim_ttl) / 10 * 9)
+}
+
+fn new_run(since: u64, dry_run: bool, now: u64) -> RecoveryRun {
+    RecoveryRun {
+        created_at: Timestamp(now),
+        since: Timestamp(since),
+        dry_run,
+        finished_at: None,
+        error: None,
+        counts: RecoveryCounts::default(),
+    }
+}
+
+impl RecoveryState {
+    /// Applies `change` to a source's state and stores the result. A source without a state, or with another webhook's, starts now.
+    pub async fn update<T>(
+        store: &ParkingHandle,
+        (name, settings): (&str, &RecoverySettings),
+        now: u64,
+        mut change: impl FnMut(&mut Self) -> T,
+    ) -> Result<(Self, T), ParkingError> {
+        let store = store.store();
+        let webhook = settings.webhook.id();
+        loop {
+            let record = SourceRecords::of_recovery(&*store)
+                .read::<Self>(name)
+                .await?;
+            let known = record
+                .value
+                .clone()
+                .filter(|state| state.webhook == webhook);
+            let mut state = known.unwrap_or_else(|| Self::new(webhook, now));
+            let result = change(&mut state);
+            if record.value.as_ref() == Some(&state) || record.replace(Some(&state)).await? {
+                return Ok((state, result));
+            }
+        }
+    }
+
+    fn new(webhook: &str, now: u64) -> Self {
+        Self {
+            webhook: webhook.to_owned(),
+            status: RecoveryStatus {
+                enabled_at: Some(Timestamp(now)),
+                ..RecoveryStatus::default()
+            },
+            ..Self::default()
+        }
+    }
+
+    pub(super) fn open_request(&self) -> Option<&RecoveryRun> {
+        self.status
+            .requested
+            .as_ref()
+            .filter(|run| run.finished_at.is_none())
+    }
+
+    /// Adds a requested run. Returns `false` if there is an unfinished one.
+    pub fn request(&mut self, source: &Source, (since, dry_run): (u64, bool), now: u64) -> bool {
+        let is_free = self.open_request().is_none();
+        if is_free {
+            self.status.requested =
+                Some(new_run(since.max(oldest_claim(source, now)), dry_run, now));
+        }
+        is_free
+    }
+
+    /// Adds a scheduled run. It keeps the previous one's error until it ends, so that a failure is shown without a break.
+    pub(super) fn schedule(&mut self, oldest_claim: u64, now: u64) -> RecoveryRun {
+        let time = |time: Option<Timestamp>| time.map_or(0, |time| time.0);
+        let cursor = time(self.status.checked_until)
+            .saturating_sub(OVERLAP)
+            .max(time(self.status.enabled_at));
+        let due = self
+            .unfinished
+            .filter(|unfinished| unfinished.due_at <= now);
+        let since = due.map_or(cursor, |unfinished| cursor.min(unfinished.since));
+        let run = RecoveryRun {
+            error: self.status.scheduled.take().and_then(|run| run.error),
+            ..new_run(since.max(oldest_claim), false, now)
+        };
+        self.status.scheduled.insert(run).clone()
+    }
+
+    /// Moves the cursor after a scheduled run that has searched up to `until`.
+    pub(super) fn advance(&mut self, run: &RecoveryRun, until: u64) {
+        self.status.checked_until = self.status.checked_until.max(Some(Timestamp(until)));
+        self.unfinished
+            .take_if(|unfinished| unfinished.due_at <= run.created_at.0);
+    }
+
+    pub(super) fn add_unfinished(&mut self, unfinished: Option<Unfinished>) {
+        self.unfinished = Unfinished::merge(self.unfinished, unfinished);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const HOUR: u64 = 6 * OVERLAP;
+
+    #[test]
+    fn a_scheduled_run_reaches_back_only_as_far_as_it_must_and_may() {
+        let mut state = RecoveryState::new("we_1", 10 * HOUR);
+        let mut run = |oldest_claim: u64, now: u64, unfinished: Option<(u64, u64)>| {
+            let run = state.schedule(oldest_claim * HOUR, now * HOUR);
+            state.advance(&run, now * HOUR);
+            state.add_unfinished(unfinished.map(|(since, due_at)| Unfinished {
+                since: since * HOUR,
+                due_at: due_at * HOUR,
+            }));
+            run.since.0
+        };
+        assert_eq!(run(0, 10, None), 10 * HOUR);
+        assert_eq!(run(0, 20, Some((12, 30))), 10 * HOUR);
+        assert_eq!(run(0, 25, None), 20 * HOUR - OVERLAP);
+        assert_eq!(run(0, 30, None), 12 * HOUR);
+        assert_eq!(run(0, 31, None), 30 * HOUR - OVERLAP);
+        assert_eq!(run(90, 100, None), 90 * HOUR);
+    }
+}

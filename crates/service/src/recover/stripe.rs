@@ -1,0 +1,131 @@
+//! Fetches the events that Stripe has not delivered, and queues those of the endpoint's types, oldest first.
+//!
+//! Stripe lists an event if any of the account's endpoints lacks it, newest first. A first pass keeps only the pages' cursors.
+
+use std::collections::HashSet;
+
+use bytes::Bytes;
+use hookgate_backend::delivery::Event;
+use serde::Deserialize;
+use serde_json::Value;
+use serde_json::value::RawValue;
+
+use super::provider_api::{ProviderApi, parse};
+use super::run::{RecoveryError, Run, Searched};
+
+/// The number of types by which Stripe can filter a list.
+const MAX_TYPES: usize = 20;
+
+#[derive(Deserialize)]
+struct Endpoint {
+    enabled_events: Vec<String>,
+    /// Set for the endpoint of a Connect platform's accounts.
+    application: Option<String>,
+    created: u64,
+}
+
+#[derive(Deserialize)]
+struct Page {
+    data: Vec<Box<RawValue>>,
+    has_more: bool,
+}
+
+#[derive(Deserialize)]
+struct Listed {
+    id: String,
+    #[serde(rename = "type")]
+    kind: String,
+    created: u64,
+    data: Value,
+}
+
+impl Endpoint {
+    fn has_all_types(&self) -> bool {
+        self.enabled_events.iter().any(|kind| kind == "*")
+    }
+
+    fn receives(&self, event: &Listed) -> bool {
+        self.has_all_types() || self.enabled_events.contains(&event.kind)
+    }
+
+    /// Returns the target of the page of undelivered events that follows the event `after`.
+    fn page(&self, run: &Run<'_>, after: Option<&str>) -> String {
+        let mut query = form_urlencoded::Serializer::new(String::new());
+        query
+            .extend_pairs([("delivery_success", "false"), ("limit", "100")])
+            .append_pair(
+                "created[gte]",
+                &(run.since / 1000).max(self.created).to_string(),
+            )
+            .append_pair("created[lt]", &(run.until / 1000).to_string())
+            .extend_pairs(after.map(|id| ("starting_after", id)));
+        if !self.has_all_types() && self.enabled_events.len() <= MAX_TYPES {
+            query.extend_pairs(self.enabled_events.iter().map(|kind| ("types[]", kind)));
+        }
+        format!("v1/events?{}", query.finish())
+    }
+}
+
+impl Page {
+    fn events(&self) -> Result<Vec<(Listed, &str)>, RecoveryError> {
+        self.data
+            .iter()
+            .map(|json| Ok((parse(json.get().as_bytes())?, json.get())))
+            .collect()
+    }
+}
+
+impl From<Listed> for Event {
+    /// Describes the event as the plugin does.
+    fn from(event: Listed) -> Self {
+        Self {
+            ordering_key: event.data["object"]["id"].as_str().map(str::to_owned),
+            id: Some(event.id),
+            event_type: Some(event.kind),
+            occurred_at: Some(event.created.saturating_mul(1000)),
+            ..Self::default()
+        }
+    }
+}
+
+pub(super) async fn recover(
+    api: &mut ProviderApi<'_>,
+    id: &str,
+    run: &Run<'_>,
+) -> Result<Searched, RecoveryError> {
+    let (endpoint, _): (Endpoint, _) = api.get(run, &format!("v1/webhook_endpoints/{id}")).await?;
+    if endpoint.application.is_some() {
+        return Err("the endpoint receives the events of connected accounts, which Stripe lists only by account".into());
+    }
+    let mut targets = vec![];
+    let mut remaining = HashSet::new();
+    let mut target = endpoint.page(run, None);
+    let mut page = loop {
+        let (page, _): (Page, _) = api.get(run, &target).await?;
+        let events = page.events()?;
+        let received = events.iter().filter(|(event, _)| endpoint.receives(event));
+        remaining.extend(received.map(|(event, _)| event.id.clone()));
+        run.count(|counts| counts.undelivered = remaining.len() as u64);
+        let Some((last, _)) = events.last().filter(|_| page.has_more) else {
+            break page;
+        };
+        targets.push(std::mem::replace(
+            &mut target,
+            endpoint.page(run, Some(&last.id)),
+        ));
+    };
+    loop {
+        // An event that Stripe has delivered since the first pass makes room on its page for one from the next.
+        for (event, json) in page.events()?.into_iter().rev() {
+            if remaining.remove(&event.id) {
+                run.accept(event.into(), Bytes::copy_from_slice(json.as_bytes()))
+                    .await?;
+            }
+        }
+        let Some(target) = targets.pop() else {
+            run.count(|counts| counts.known += remaining.len() as u64);
+            return Ok(Searched::default());
+        };
+        (page, _) = api.get(run, &target).await?;
+    }
+}

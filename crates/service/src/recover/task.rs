@@ -1,0 +1,264 @@
+//! Starts one source's runs when they are due or requested, unless another gateway has the lease.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use hookgate_control::{RecoveryRun, Timestamp};
+use hookgate_delivery::parking::ParkingError;
+use hookgate_ingest::pipeline::Gateway;
+use hookgate_ingest::tenants::{ProviderWebhook, Recovery, Source};
+use hookgate_process::clock::millis;
+use hookgate_process::outage::OutageLog;
+use hookgate_settings::settings::FetchSettings;
+use hookgate_telemetry::target;
+use hookgate_worker::hosted::ParkingHandle;
+use tokio::time::{sleep, timeout};
+
+use super::github::{self, RequestLog};
+use super::provider_api::ProviderApi;
+use super::run::{RecoveryError, Run, Searched};
+use super::state::{RecoveryState, oldest_claim};
+use super::stripe;
+use crate::backends::Backends;
+
+/// The time between two renewals of the lease, each of which also stores the progress.
+const RENEWAL: Duration = Duration::from_secs(1);
+
+/// The length of a lease in milliseconds.
+const LEASE: u64 = 6000;
+
+/// The pause after a failure of the parking store.
+const RETRY: Duration = Duration::from_secs(10);
+
+/// The longest time for which a run leaves the newest events to their own deliveries.
+const MAX_LAG: Duration = Duration::from_mins(1);
+
+pub(super) struct SourceTask {
+    gateway: Arc<Gateway<Backends>>,
+    store: ParkingHandle,
+    /// The source as it was when the task started.
+    source: Arc<Source>,
+    name: String,
+    recovery: Arc<Recovery>,
+    fetch: FetchSettings,
+    /// Identifies the task in the lease.
+    id: u64,
+}
+
+impl Drop for SourceTask {
+    fn drop(&mut self) {
+        self.gateway
+            .telemetry
+            .recovery_failing(&self.source.metrics, None);
+    }
+}
+
+impl SourceTask {
+    pub fn new(
+        gateway: &Arc<Gateway<Backends>>,
+        store: &ParkingHandle,
+        source: &Arc<Source>,
+        recovery: &Arc<Recovery>,
+        fetch: FetchSettings,
+    ) -> Self {
+        Self {
+            gateway: Arc::clone(gateway),
+            store: store.clone(),
+            source: Arc::clone(source),
+            name: format!("{}/{}", source.tenant, source.name),
+            recovery: Arc::clone(recovery),
+            fetch,
+            id: fastrand::u64(..),
+        }
+    }
+
+    fn now(&self) -> u64 {
+        self.gateway.clock.wall_ms()
+    }
+
+    fn report(&self, is_failing: bool) {
+        self.gateway
+            .telemetry
+            .recovery_failing(&self.source.metrics, Some(is_failing));
+    }
+
+    async fn update<T>(
+        &self,
+        change: impl FnMut(&mut RecoveryState) -> T,
+    ) -> Result<(RecoveryState, T), ParkingError> {
+        let updated = RecoveryState::update(
+            &self.store,
+            (&self.name, &self.recovery.settings),
+            self.now(),
+            change,
+        )
+        .await?;
+        self.report(
+            updated
+                .0
+                .status
+                .scheduled
+                .as_ref()
+                .is_some_and(|run| run.error.is_some()),
+        );
+        Ok(updated)
+    }
+
+    /// Never returns.
+    pub async fn run(self, delay: Duration) {
+        sleep(delay).await;
+        let mut requests = self.gateway.recovery_requests.subscribe();
+        let outage = OutageLog::new(Arc::clone(&self.gateway.clock));
+        let mut log = RequestLog::default();
+        let mut is_first = true;
+        loop {
+            let pause = Box::pin(self.step(&mut is_first, &mut log)).await.unwrap_or_else(|error| {
+                self.report(true);
+                if let Some(line) = outage.failed("recovery") {
+                    tracing::warn!(target: target::MONITOR, source = self.name, %error, left_out = line.suppressed, "nothing is recovered until the parking store can be used");
+                }
+                RETRY
+            });
+            let _ = timeout(pause, requests.changed()).await;
+        }
+    }
+
+    /// Performs a run if there is one for this gateway. Returns the time until there may be another.
+    async fn step(
+        &self,
+        is_first: &mut bool,
+        log: &mut RequestLog,
+    ) -> Result<Duration, ParkingError> {
+        let now = self.now();
+        let every = millis(self.recovery.settings.every);
+        let source = self
+            .gateway
+            .tenants
+            .load()
+            .find(self.source.tenant.as_str(), self.source.name.as_str())
+            .cloned();
+        let source = source.unwrap_or_else(|| Arc::clone(&self.source));
+        // A time that is too far ahead is from before the clock was set back, or `every` was shortened.
+        let wait_for = |time: u64, longest: u64| {
+            time.checked_sub(now)
+                .filter(|wait| (1..=2 * longest).contains(wait))
+        };
+        let (_, taken) = self
+            .update(|state| {
+                if let Some(wait) = state
+                    .lease
+                    .filter(|(id, _)| *id != self.id)
+                    .and_then(|(_, end)| wait_for(end, LEASE))
+                {
+                    return Err(wait);
+                }
+                let taken = match (state.open_request(), wait_for(state.next_at, every)) {
+                    (Some(run), _) => (run.clone(), true),
+                    (None, Some(wait)) if !*is_first => return Err(wait),
+                    (None, _) => (state.schedule(oldest_claim(&source, now), now), false),
+                };
+                state.lease = Some((self.id, now + LEASE));
+                Ok(taken)
+            })
+            .await?;
+        let (stored, is_requested) = match taken {
+            Ok(taken) => taken,
+            Err(wait) => return Ok(Duration::from_millis(wait)),
+        };
+        *is_first &= is_requested;
+        let until = now.saturating_sub(every.min(millis(MAX_LAG)));
+        let run = Run::new(&self.gateway, &source, &stored, until, is_requested);
+        let result = tokio::select! {
+            result = self.search(&run, log) => result,
+            lost = self.keep_lease(&run) => return lost.map(|()| RENEWAL),
+        };
+        self.finish(&run, stored, result).await?;
+        Ok(Duration::ZERO)
+    }
+
+    async fn search(&self, run: &Run<'_>, log: &mut RequestLog) -> Result<Searched, RecoveryError> {
+        let settings = &self.recovery.settings;
+        let mut api = ProviderApi::new(&self.recovery, &self.fetch)?;
+        match &settings.webhook {
+            ProviderWebhook::GitHub(path) => {
+                github::recover(&mut api, path, run, (log, settings.every)).await
+            }
+            ProviderWebhook::GitHubApp(id) => {
+                github::authenticate_as_app(&mut api, id)?;
+                github::recover(&mut api, "app/hook", run, (log, settings.every)).await
+            }
+            ProviderWebhook::Stripe(id) => stripe::recover(&mut api, id, run).await,
+        }
+    }
+
+    /// Returns the stored form of a run, unless another task has the lease.
+    fn own<'a>(&self, state: &'a mut RecoveryState, run: &Run<'_>) -> Option<&'a mut RecoveryRun> {
+        state.lease.filter(|(id, _)| *id == self.id)?;
+        if run.is_requested {
+            state.status.requested.as_mut()
+        } else {
+            state.status.scheduled.as_mut()
+        }
+    }
+
+    /// Renews the lease until it is lost.
+    async fn keep_lease(&self, run: &Run<'_>) -> Result<(), ParkingError> {
+        loop {
+            sleep(RENEWAL).await;
+            let renew = self.update(|state| {
+                self.own(state, run)?.counts = run.counts();
+                state.lease = Some((self.id, self.now() + LEASE));
+                Some(())
+            });
+            let Ok(renewed) =
+                timeout(Duration::from_millis(LEASE).saturating_sub(RENEWAL), renew).await
+            else {
+                return Ok(());
+            };
+            if renewed?.1.is_none() {
+                return Ok(());
+            }
+        }
+    }
+
+    async fn finish(
+        &self,
+        run: &Run<'_>,
+        stored: RecoveryRun,
+        result: Result<Searched, RecoveryError>,
+    ) -> Result<(), ParkingError> {
+        let now = self.now();
+        let counts = run.counts();
+        let error = match &result {
+            Ok(searched) => searched.problem.clone(),
+            Err(error) => Some(error.to_string()),
+        };
+        if let Some(error) = &error {
+            tracing::warn!(target: target::MONITOR, source = self.name, error, "missed events cannot be recovered");
+        } else if counts.abandoned > 0 {
+            tracing::warn!(target: target::MONITOR, source = self.name, recovered = counts.recovered, abandoned = counts.abandoned, "some missed events cannot be recovered");
+        } else if counts.recovered > 0 && !run.only_counts {
+            tracing::info!(target: target::MONITOR, source = self.name, recovered = counts.recovered, "recovered missed events");
+        }
+        let finished = RecoveryRun {
+            finished_at: Some(Timestamp(now)),
+            error,
+            counts,
+            ..stored
+        };
+        let finish = self.update(|state| {
+            self.own(state, run)?.clone_from(&finished);
+            state.lease = None;
+            if !run.is_requested {
+                state.next_at = now + millis(self.recovery.settings.every);
+            }
+            let searched = result.as_ref().ok()?;
+            if !run.is_requested {
+                state.advance(&finished, run.until);
+            }
+            state.add_unfinished(searched.unfinished);
+            Some(())
+        });
+        finish.await.map(drop)
+    }
+}

@@ -1,0 +1,93 @@
+//! `hookgate sources recover`: asks a source's provider for the events that never arrived, and shows the progress.
+
+use std::io::Write;
+use std::time::{Duration, Instant};
+
+use clap::Args;
+use hookgate_config::units::Moment;
+use hookgate_control::{RecoveryCounts, RecoveryRun, RecoveryStatus, Timestamp};
+use hookgate_recovery::restore::counted;
+use http::Method;
+use serde_json::json;
+
+use super::objects::NamedObject;
+use super::{ApiCommand, parse};
+use crate::cli::admin_client::{AdminClientError, runtime};
+use crate::cli::history::filter::moment;
+use crate::cli::history::time;
+
+const POLL: Duration = Duration::from_millis(300);
+
+/// The time between two lines of progress.
+const PROGRESS: Duration = Duration::from_secs(3);
+
+/// The arguments of `sources recover`.
+#[derive(Debug, Args)]
+pub struct RecoverArgs {
+    #[command(flatten)]
+    named: NamedObject,
+    /// Search back to this time, such as 2d or 2026-01-31
+    #[arg(long, value_name = "TIME", value_parser = moment)]
+    since: Moment,
+    /// Only count the missed events
+    #[arg(long)]
+    dry_run: bool,
+}
+
+fn summary(run: &RecoveryRun) -> String {
+    let RecoveryCounts {
+        undelivered,
+        known,
+        recovered,
+        abandoned,
+        waiting_until,
+    } = run.counts;
+    let verb = if run.dry_run {
+        "would be recovered"
+    } else {
+        "recovered"
+    };
+    let waiting = waiting_until.map(|end| format!("; waiting for a limit until {}", time(end.0)));
+    format!(
+        "{} not delivered: {recovered} {verb}, {known} already here, {abandoned} not recoverable{}",
+        counted(undelivered, "event"),
+        waiting.unwrap_or_default()
+    )
+}
+
+impl ApiCommand for RecoverArgs {
+    fn call(&self, out: &mut dyn Write, err: &mut dyn Write) -> Result<(), AdminClientError> {
+        let client = self.named.api.connect()?;
+        let path = format!("{}/recovery", self.named.object.path("sources"));
+        let request = json!({ "since": Timestamp(self.since.millis), "count_only": self.dry_run });
+        let requested = |body| {
+            let run = parse::<RecoveryStatus>(body)?.requested;
+            run.ok_or_else(|| {
+                AdminClientError::other(
+                    "the run has ended, because the source's `recover` has changed",
+                )
+            })
+        };
+        let mut run = requested(client.call(Method::POST, &path, &request)?)?;
+        if run.since.0 > self.since.millis {
+            writeln!(
+                err,
+                "warning: the search starts at {}, because older events may have lost their claims",
+                time(run.since.0)
+            )?;
+        }
+        let mut shown_at = Instant::now();
+        let runtime = runtime()?;
+        while run.finished_at.is_none() {
+            runtime.block_on(async { tokio::time::sleep(POLL).await });
+            run = requested(client.get(&path)?)?;
+            if shown_at.elapsed() >= PROGRESS && run.finished_at.is_none() {
+                writeln!(err, "so far, {}", summary(&run))?;
+                shown_at = Instant::now();
+            }
+        }
+        client.print(&json!(run), out, |out| writeln!(out, "{}", summary(&run)))?;
+        run.error
+            .map_or(Ok(()), |error| Err(AdminClientError::other(error)))
+    }
+}

@@ -1,0 +1,104 @@
+//! Tests a fleet that is down while events occur, and is killed while it recovers them.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use hookgate_backends::postgres::Postgres;
+use hookgate_tests::poll::until_within;
+
+use super::*;
+
+const LIMIT: Duration = Duration::from_mins(10);
+
+/// Repeats the webhooks of every seventh event, as Stripe's retries and GitHub's manual redeliveries do.
+async fn retry_some(provider: &Provider, gateway: &Gateway, numbers: std::ops::Range<usize>) {
+    let mut connection = Connection::to(gateway.ingress);
+    for number in numbers.step_by(7) {
+        let (id, guid) = (format!("evt_{number}"), format!("guid-{number}"));
+        if connection
+            .send(&stripe_webhook(&id, API_VERSION))
+            .await
+            .is_success()
+        {
+            provider.records().delivered.insert(id);
+        }
+        provider.add_attempt(
+            &guid,
+            connection.send(&github_webhook(&guid)).await.status,
+            0,
+            true,
+        );
+    }
+}
+
+/// Each provider has `count` events.
+async fn recover_after_an_outage(count: usize) {
+    let (application, provider) = (Application::start().await, Provider::start().await);
+    let database = Postgres::shared().database().await.unwrap();
+    let tables = ["store", "queue"]
+        .map(|table| format!("[{table}]\nkind = 'postgres'\ndatabase = 'main'\n"));
+    let file = format!(
+        "{}{}[parking]\ndatabase = 'main'\n{}{}{}",
+        shared(&database.url),
+        tables.concat(),
+        global(&application),
+        source("github", &provider, GITHUB),
+        source("stripe", &provider, STRIPE)
+    );
+    let file = file.replace("plugin =", "ordering = 'none'\nplugin =");
+    let sites = [(); 2].map(|()| site_with(&file));
+    for site in &sites {
+        site.write("provider.key", TOKEN);
+    }
+    sites[0].run("migrate", 0).await;
+    let gateway = sites[0].serve().await;
+    for source in ["github", "stripe"] {
+        until_scheduled(&gateway, source, |_| true).await;
+    }
+    gateway.kill().await.unwrap();
+    for number in 0..count {
+        provider.add_event(&format!("evt_{number}"), "invoice.paid", 0);
+        provider.add_attempt(&format!("guid-{number}"), 502, 0, false);
+    }
+    let requests = provider.records().requests;
+    provider.records().limited = [2, 3, count / 2, count]
+        .map(|number| requests + number)
+        .into();
+
+    let mut gateways = Vec::new();
+    for round in 1..=2 {
+        for gateway in gateways {
+            Gateway::kill(gateway).await.unwrap();
+        }
+        gateways = vec![sites[0].serve().await, sites[1].serve().await];
+        provider.records().gateway = Some(gateways[round % 2].ingress);
+        let share = round * count / 3;
+        until_within(LIMIT, "recovery progresses", async || {
+            provider.redelivered().len() >= share
+        })
+        .await;
+        retry_some(&provider, &gateways[0], share / 2..share * 3 / 2).await;
+    }
+    let events = || ids(&application).into_iter().collect::<BTreeSet<_>>().len();
+    until_within(LIMIT, "every event arrives", async || {
+        application.mock.calls() >= 2 * count && events() == 2 * count
+    })
+    .await;
+    retry_some(&provider, &gateways[1], 3..count).await;
+    until_drained(&gateways[0]).await;
+    let mut keys = BTreeMap::<_, BTreeSet<_>>::new();
+    for (id, key) in ids(&application).into_iter().zip(application.mock.keys()) {
+        keys.entry(id).or_default().insert(key);
+    }
+    keys.retain(|_, keys| keys.len() > 1);
+    assert_eq!(keys, BTreeMap::new());
+}
+
+#[tokio::test]
+async fn each_of_300_missed_events_has_one_idempotency_key() {
+    recover_after_an_outage(150).await;
+}
+
+#[tokio::test]
+async fn each_of_10000_missed_events_has_one_idempotency_key() {
+    recover_after_an_outage(5000).await;
+}
