@@ -167,6 +167,15 @@ groups:
           summary: The source {{ $labels.tenant }}/{{ $labels.source }} has accepted no event for its expect_every.
           description: Check the URL, the secret and the failed deliveries at the provider. See docs/guides/failures.md#silent-sources.
 
+      - alert: HookgateRecoveryFailing
+        # `min`, because one gateway that reaches the parking store is enough. 15 minutes span three runs by default.
+        expr: min by (job, tenant, source) (hookgate_recovery_failing) > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: The missed webhooks of the source {{ $labels.tenant }}/{{ $labels.source }} cannot be recovered.
+          description: The log names the cause, such as a revoked credential. See docs/guides/failures.md#recovering-missed-webhooks.
+
       - alert: HookgateClaimsUnsettled
         expr: sum by (job) (rate(hookgate_unsettled_total[5m])) > 0
         for: 10m

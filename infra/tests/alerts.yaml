@@ -165,6 +165,18 @@ HookgateSourceSilent:
     hookgate_source_silent{job="a",instance="b",tenant="t",source="s"}: 1+0x60
     hookgate_source_silent{job="a",instance="c",tenant="t",source="s"}: 0+0x60
 
+HookgateRecoveryFailing:
+  minute: 18
+  labels: { job: a, tenant: t, source: s }
+  firing:
+    hookgate_recovery_failing{job="a",instance="b",tenant="t",source="s"}: 1+0x60
+    hookgate_recovery_failing{job="a",instance="c",tenant="t",source="s"}: 1+0x60
+    hookgate_recovery_failing{job="a",instance="b",tenant="t",source="other"}: 0+0x60
+  quiet:
+    hookgate_recovery_failing{job="a",instance="b",tenant="t",source="s"}: 1+0x60
+    hookgate_recovery_failing{job="a",instance="c",tenant="t",source="s"}: 0+0x60
+    hookgate_recovery_failing{job="a",instance="b",tenant="t",source="brief"}: 0+0x9 1+0x50
+
 HookgateClaimsUnsettled:
   minute: 13
   labels: { job: a }
