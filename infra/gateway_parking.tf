@@ -11,8 +11,13 @@ locals {
     for limits in flatten([module.inputs.limits, values(module.inputs.tenant_limits)]) : limits.max_backlog != null || limits.max_stored != null
   ])
 
+  # The cursor and the lease of a source's recovery are in the parking table.
+  recovers_sources = module.settings.recovers_sources || anytrue(flatten([
+    for sources in values(module.inputs.tenants) : [for source in values(sources) : source.recover != null]
+  ]))
+
   # With the API, the gateways also read and change parked keys and pauses directly.
-  gateways_write_parking = local.api_has_worker || local.reports_rejections || local.watches_sources
+  gateways_write_parking = local.api_has_worker || local.reports_rejections || local.watches_sources || local.recovers_sources
   gateways_use_parking   = module.inputs.worker != null && (local.gateways_write_parking || local.shares_rates || local.limits_storage)
 
   gateway_parking_statements = flatten([

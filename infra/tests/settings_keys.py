@@ -100,7 +100,8 @@ def read_keys(text: str, role: str) -> dict[str, Key]:
         original = re.match(r"As `([\w.]+)`", description)
         like = path.replace(".refetch", "") if description.startswith("As for a destination") else original and original[1]
         names_secret = re.search(
-            r"secret reference|env:NAME|written like `aws.proxy`|same format as `server.tls", description
+            r"secret reference|^A reference to a|env:NAME|written like `aws.proxy`|same format as `server.tls",
+            description,
         )
         if names_secret or (like in keys and keys[like].get("secret")):
             key["secret"] = True

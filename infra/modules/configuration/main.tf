@@ -66,13 +66,20 @@ locals {
   sources = merge([
     for tenant, sources in module.inputs.tenants : {
       for name, source in sources : "tenants.${tenant}.sources.${name}" => concat(
-        [for key, value in source : "${key} = ${jsonencode(value)}" if value != null && !contains(["secrets", "key_forms", "options", "client_certificate"], key)],
+        [for key, value in source : "${key} = ${jsonencode(value)}" if value != null && !contains(["secrets", "key_forms", "options", "client_certificate", "recover"], key)],
         [for key, names in source.secrets : "secrets.${key} = ${jsonencode([for name in names : strcontains(name, ":") ? name : "env:${name}"])}"],
         [for key, form in source.key_forms : "key_forms.${key} = ${jsonencode(form)}"],
         [for key, value in source.options : "options.${key} = ${jsonencode(value)}"],
         [for client in source.client_certificate[*] : "client_certificate.authority = ${jsonencode(can(regex(":|-----BEGIN", client.authority)) ? client.authority : "env:${client.authority}")}"],
         [for client in source.client_certificate[*] : "client_certificate.names = ${jsonencode(client.names)}"],
         [for client in source.client_certificate[*] : "client_certificate.allow_server_auth = ${client.allow_server_auth}" if client.allow_server_auth != null],
+        [for recover in source.recover[*] : "recover.credential = ${jsonencode(strcontains(recover.credential, ":") ? recover.credential : "env:${recover.credential}")}"],
+        flatten([
+          for recover in source.recover[*] : [
+            for key, value in recover : "recover.${key} = ${key == "max_per_second" ? jsonencode(try(tonumber(value), value)) : jsonencode(value)}"
+            if value != null && key != "credential"
+          ]
+        ]),
       )
     }
   ]...)
@@ -113,6 +120,7 @@ locals {
     for sources in values(module.inputs.tenants) : [
       for source in values(sources) : [
         values(source.secrets),
+        source.recover[*].credential,
         [for client in source.client_certificate[*] : client.authority if !strcontains(client.authority, "-----BEGIN")],
       ]
     ]

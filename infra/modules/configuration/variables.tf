@@ -1,5 +1,5 @@
 variable "tenants" {
-  description = "Webhook sources, keyed by tenant name and then source name. The attributes are the keys of `[tenants.TENANT.sources.SOURCE]` in docs/reference/configuration.md, except that `secrets` and `client_certificate.authority` name environment variables without `env:` and cannot refer to files."
+  description = "Webhook sources, keyed by tenant name and then source name. The attributes are the keys of `[tenants.TENANT.sources.SOURCE]` in docs/reference/configuration.md, except that `secrets`, `recover.credential` and `client_certificate.authority` name environment variables without `env:` and cannot refer to files."
   type        = any
 
   validation {
@@ -17,8 +17,8 @@ variable "tenants" {
   }
 
   validation {
-    condition     = alltrue([for name in flatten([for sources in values(var.tenants) : [for source in values(sources) : try(values(source.secrets), [])]]) : can(regex("^([^:]+|(secretsmanager|ssm):[^#]+(#.+)?)$", name))])
-    error_message = "A source's secret is neither an environment variable nor a reference.\nhint: write \"NAME\", \"secretsmanager:NAME\", \"secretsmanager:NAME#key\" or \"ssm:NAME\"."
+    condition     = alltrue([for name in flatten([for sources in values(var.tenants) : [for source in values(sources) : [try(values(source.secrets), []), try(source.recover[*].credential, [])]]]) : can(regex("^([^:]+|(secretsmanager|ssm):[^#]+(#.+)?)$", name))])
+    error_message = "A source's secret or `recover.credential` is neither an environment variable nor a reference.\nhint: write \"NAME\", \"secretsmanager:NAME\", \"secretsmanager:NAME#key\" or \"ssm:NAME\"."
   }
 
   validation {
@@ -283,7 +283,7 @@ variable "history" {
 }
 
 variable "parking" {
-  description = "Lets the gateways report rejecting and silent sources, share rates and read the size of backlogs. `toml` is the output `parking_toml` of modules/worker, and the gateways need its `parking_statements`. Omit it with `api.worker_toml`, which has the same section."
+  description = "Lets the gateways report rejecting and silent sources, recover missed webhooks, share rates and read the size of backlogs. `toml` is the output `parking_toml` of modules/worker, and the gateways need its `parking_statements`. Omit it with `api.worker_toml`, which has the same section."
   type        = object({ toml = string })
   default     = null
 }

@@ -34,6 +34,7 @@ variable "tenants" {
     search             = optional(list(string))
     allow_from         = optional(list(string))
     client_certificate = optional(object({ authority = string, names = list(string), allow_server_auth = optional(bool) }))
+    recover            = optional(object({ credential = string, webhook = optional(string), app_id = optional(string), every = optional(string), max_per_second = optional(string), api_url = optional(string), allow_private = optional(bool) }))
   })))
   default = null
 }

@@ -54,7 +54,7 @@ variable "provider_cidrs" {
 }
 
 variable "egress_cidrs" {
-  description = "CIDR blocks that the gateways may connect to on port 443. The VPC's range is enough if every AWS service has a VPC endpoint, but sources with `key_hosts` must also reach their providers to fetch keys."
+  description = "CIDR blocks that the gateways may connect to on port 443. The VPC's range is enough if every AWS service has a VPC endpoint, but sources with `key_hosts` or `recover` must also reach their providers."
   type        = list(string)
   default     = ["0.0.0.0/0"]
 }

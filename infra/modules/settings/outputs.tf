@@ -69,3 +69,8 @@ output "watches_sources" {
   description = "Whether a source has `expect_every`, for which the gateways write to the parking table."
   value       = anytrue([for key in local.accepted : key.pattern == "tenants.*.sources.*.expect_every"])
 }
+
+output "recovers_sources" {
+  description = "Whether a source has `recover`, for which the gateways write to the parking table."
+  value       = anytrue([for key in local.accepted : startswith(key.pattern, "tenants.*.sources.*.recover.")])
+}
