@@ -1,6 +1,7 @@
 // Tests the forms that add and change tenants, sources, destinations, routes and plugins.
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
+import { createServer } from 'node:http';
 import { join } from 'node:path';
 
 import { onboard } from './onboarding.mjs';
@@ -246,4 +247,29 @@ scenario('a source gets a suggestion for its longest silence, and then needs att
   await follow('acme/orders');
   await sees('This source is silent');
   await finds('/tenants/acme/sources', 'silent');
+});
+
+scenario('a source gets its recovery in the form, and its missed events are counted', {}, async ({ sample, page, signInAs, open, finds, follow, sees, fill, press }) => {
+  const missed = { id: 1, guid: 'a', status_code: 401, redelivery: false, delivered_at: new Date(Date.now() - 600_000).toISOString() };
+  const github = createServer((request, response) => response.end(JSON.stringify([missed]))).unref();
+  await new Promise((resolve) => github.listen(0, '127.0.0.1', resolve));
+  await sample.addTenant('acme');
+  await signInAs();
+  await open('/tenants/acme/new-source?provider=github');
+  await fill('Secret', SECRET);
+  await page.getByText('Recovery of missed events').click();
+  await fill("Token, or the app's private key", SECRET);
+  await fill('Webhook', 'repos/acme/shop/hooks/7');
+  await fill("Enterprise Server's API", `http://127.0.0.1:${github.address().port}`);
+  await page.getByLabel('Allow a private address for that API').check();
+  await press('Add the source');
+  await finds('/tenants/acme/sources/github', 'Latest scheduled run');
+  await press('Count them');
+  await finds('/tenants/acme/sources/github', '1 can be recovered');
+  if (process.env.SHOT) await page.screenshot({ path: process.env.SHOT, fullPage: true });
+  await follow('Edit');
+  assert.ok(!(await page.content()).includes(SECRET));
+  await press('Save');
+  await sees('Latest requested run');
+  github.close();
 });

@@ -10,15 +10,17 @@ pub(crate) mod state;
 mod stripe;
 mod task;
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use hookgate_delivery::parking::ParkingError;
 use hookgate_engine::notify::source_records::SourceRecords;
 use hookgate_ingest::pipeline::Gateway;
 use hookgate_ingest::tenants::{Recovery, Tenants};
 use hookgate_settings::settings::FetchSettings;
 use hookgate_worker::hosted::ParkingHandle;
+use state::RecoveryState;
 use task::SourceTask;
 use tokio::time::sleep;
 use tokio_util::task::AbortOnDropHandle;
@@ -30,20 +32,34 @@ const POLL: Duration = Duration::from_millis(500);
 /// The time between the starts of two sources' tasks.
 const STAGGER: Duration = Duration::from_millis(10);
 
-/// Removes the state of the sources that have lost their `recover`. A source that is missing may be another gateway's, or come back.
-async fn forget_removed(store: &ParkingHandle, tenants: &Tenants) {
+/// Removes the state of the sources that have lost their `recover`: at once if this gateway has `stopped` their tasks, and otherwise
+/// if no gateway with another configuration still uses it. A source that is missing may be another gateway's, or come back.
+async fn forget_removed(
+    store: &ParkingHandle,
+    tenants: &Tenants,
+    stopped: &HashSet<String>,
+    now: u64,
+) -> Result<(), ParkingError> {
     let store = store.store();
     let records = SourceRecords::of_recovery(&*store);
-    // A gateway that recovers no source need not have access to the store.
-    for name in records.sources().await.unwrap_or_default() {
+    for name in records.sources().await? {
         let (tenant, source) = name.split_once('/').unwrap_or_default();
         if tenants
             .find(tenant, source)
             .is_some_and(|source| source.policy.recovery.is_none())
         {
-            let _ = records.remove(&name).await;
+            let record = records.read::<RecoveryState>(&name).await?;
+            if stopped.contains(&name)
+                || record
+                    .value
+                    .as_ref()
+                    .is_none_or(|state| state.is_unattended(now))
+            {
+                record.replace(None).await?;
+            }
         }
     }
+    Ok(())
 }
 
 /// Keeps a task running for each source with `recover`, once there is a parking store. Never returns.
@@ -77,8 +93,9 @@ pub(super) async fn watch(
             }
             let is_first = known.sources().next().is_none() && tenants.sources().next().is_some();
             if is_first || !before.is_empty() {
-                drop(before);
-                forget_removed(&store, &tenants).await;
+                let stopped = before.into_keys().collect();
+                // A gateway that recovers no source need not have access to the store.
+                let _ = forget_removed(&store, &tenants, &stopped, gateway.clock.wall_ms()).await;
             }
             known = tenants;
         }

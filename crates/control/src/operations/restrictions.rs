@@ -124,7 +124,14 @@ impl TenantObject for SourceSettings {
         }
     }
 
-    /// Another URL would receive the stored credential.
+    fn addresses(&self) -> Vec<Option<&str>> {
+        vec![
+            self.recover
+                .as_ref()
+                .and_then(|recover| recover.api_url.as_deref()),
+        ]
+    }
+
     fn remove_admin_value(&mut self) -> Option<ApiError> {
         let recover = self.recover.as_mut()?;
         let field = match (recover.api_url.take(), recover.allow_private.take()) {

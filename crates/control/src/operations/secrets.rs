@@ -53,7 +53,9 @@ pub(super) fn store<T: TenantObject>(
         ));
     }
     for (field, secret) in &mut fields {
-        let may_move = keeps_origin && field.as_str() == SIGNING_SECRETS;
+        // A source's `secrets` are never sent either.
+        let may_move =
+            (keeps_origin && field.as_str() == SIGNING_SECRETS) || field.starts_with("secrets.");
         let mut ids = known
             .iter()
             .filter(|(other, _)| other == field)
@@ -83,7 +85,10 @@ pub(super) fn store<T: TenantObject>(
             Secret::Stored(_) if is_moved && !may_move => {
                 return Err(ApiError::invalid(
                     field,
-                    "a URL or a broker has changed, so the destination's secrets must be sent again",
+                    format!(
+                        "a URL or a broker has changed, so the {}'s secrets must be sent again",
+                        T::NOUN
+                    ),
                 ));
             }
             Secret::Reference(named)

@@ -17,10 +17,10 @@ pub enum ProviderWebhook {
 }
 
 impl ProviderWebhook {
-    /// Returns its path or its id.
+    /// Returns its id, which stays the same when a repository or an organization is renamed.
     pub fn id(&self) -> &str {
         let (Self::GitHub(id) | Self::GitHubApp(id) | Self::Stripe(id)) = self;
-        id
+        id.rsplit('/').next().unwrap_or(id)
     }
 }
 

@@ -29,6 +29,9 @@ const MAX_REQUESTS: u32 = 6;
 /// How often the list is read for the result of a trial redelivery. The pauses double from a quarter of a second.
 const MAX_POLLS: u32 = 7;
 
+const UNREACHABLE_HINT: &str =
+    "\nhint: check the webhook's URL, its secret and its recent deliveries at GitHub";
+
 #[derive(Deserialize)]
 struct Attempt {
     id: u64,
@@ -205,9 +208,9 @@ impl Webhook<'_, '_> {
         self.run.has_arrived(&attempt.guid, body.as_bytes()).await
     }
 
-    /// Returns `false` if GitHub no longer has the event.
+    /// Returns `false` if GitHub refuses, because the event is too old or there have been too many requests.
     async fn redeliver(&mut self, attempt: &Attempt) -> Result<bool, RecoveryError> {
-        self.run.wait_for_room().await;
+        self.run.wait_for_room().await?;
         let target = format!("{}/{}/attempts", self.path, attempt.id);
         match self
             .api
@@ -245,7 +248,7 @@ impl Webhook<'_, '_> {
             {
                 return Ok((!attempt.is_success()).then(|| {
                     format!(
-                        "a redelivery failed with the status {}\nhint: check the webhook's URL, its secret and its recent deliveries at GitHub",
+                        "a redelivery failed with the status {}{UNREACHABLE_HINT}",
                         attempt.status_code
                     )
                 }));
@@ -274,11 +277,12 @@ pub(super) async fn recover(
     log.0.retain(|_, requests| {
         requests.latest_at + millis(Duration::from_hours(7 * 24)) > run.now()
     });
-    if !is_reachable {
-        // The first request is a trial. While the outage lasts, the events take turns, so that none uses up its requests.
-        let trial = (0..missed.len()).min_by_key(|index| missed[*index].requests.count);
-        missed[..trial.map_or(0, |index| index + 1)].rotate_right(trial.map_or(0, |_| 1));
+    // While the gateway is unreachable, the first request is a trial. The events take turns, so that none uses up its requests.
+    let trial = (0..missed.len()).min_by_key(|index| missed[*index].requests.count);
+    if let Some(index) = trial.filter(|_| !is_reachable) {
+        missed[..=index].rotate_right(1);
     }
+    let has_failed_redelivery = missed.iter().any(|event| event.requests.count > 0);
     let mut searched = Searched::default();
     for mut event in missed {
         let is_due = run.is_requested || event.requests.due_at(every) <= run.now();
@@ -295,17 +299,18 @@ pub(super) async fn recover(
             continue;
         } else {
             let requested_at = run.now();
-            if !webhook.redeliver(&event.first).await? {
-                run.count(|counts| counts.abandoned += 1);
-                continue;
-            }
-            run.count_recovered();
+            let is_granted = webhook.redeliver(&event.first).await?;
             let requests = Requests {
                 count: event.requests.count + 1,
                 latest_at: requested_at,
             };
             log.0.insert(event.first.guid.clone(), requests);
-            if !std::mem::replace(&mut is_reachable, true) {
+            if is_granted {
+                run.count_recovered();
+            } else {
+                run.count(|counts| counts.abandoned += 1);
+            }
+            if is_granted && !std::mem::replace(&mut is_reachable, true) {
                 searched.problem = webhook.check_reachable(&event, requested_at).await?;
             }
             event.requests = requests;
@@ -315,6 +320,11 @@ pub(super) async fn recover(
             due_at: event.requests.due_at(every),
         };
         searched.unfinished = Unfinished::merge(searched.unfinished, Some(unfinished));
+    }
+    if !is_reachable && has_failed_redelivery && !run.only_counts {
+        searched.problem = Some(format!(
+            "a redelivery has failed, and no delivery has succeeded since{UNREACHABLE_HINT}"
+        ));
     }
     Ok(searched)
 }

@@ -107,9 +107,9 @@ impl<'a> Run<'a> {
     }
 
     /// Waits until the tenant's limits should allow one more delivery.
-    pub async fn wait_for_room(&self) {
-        while self.current_source().quota.is_backlog_full() {
-            self.wait(Duration::from_secs(5)).await;
+    pub async fn wait_for_room(&self) -> Result<(), RecoveryError> {
+        if self.current_source().quota.is_backlog_full() {
+            return Err("the tenant's backlog is full".into());
         }
         // This leaves half of the rate to new events.
         let pause = || {
@@ -126,6 +126,7 @@ impl<'a> Run<'a> {
         {
             self.wait(left.min(Duration::from_secs(2))).await;
         }
+        Ok(())
     }
 
     /// Returns whether an event has arrived. `body` is its webhook's, for a source that also compares that.
@@ -149,22 +150,33 @@ impl<'a> Run<'a> {
         }
         let mut tries = 0;
         loop {
-            self.wait_for_room().await;
+            self.wait_for_room().await?;
+            // After a long wait, the event may have had a claim that has expired.
+            if event.occurred_at
+                < Some(
+                    self.now()
+                        .saturating_sub(millis(self.source.policy.claim_ttl)),
+                )
+            {
+                self.count(|counts| counts.abandoned += 1);
+                return Ok(());
+            }
             match self.offer(event.clone(), json.clone()).await {
                 Outcome::Accepted(_) => self.count_recovered(),
                 Outcome::Duplicate(_) => self.count(|counts| counts.known += 1),
                 Outcome::TooLarge | Outcome::Rejected(_) => {
                     self.count(|counts| counts.abandoned += 1);
                 }
-                Outcome::Overloaded { retry_after, .. } => {
-                    self.wait(Duration::from_secs(retry_after)).await;
-                    continue;
-                }
-                _ if tries == MAX_TRIES => {
-                    return Err("the gateway cannot accept the source's events now".into());
-                }
-                _ => {
-                    sleep(Duration::from_secs(1 << tries)).await;
+                _ if tries == MAX_TRIES => return Err(
+                    "the source's events cannot be accepted now, because of a limit or an outage"
+                        .into(),
+                ),
+                other => {
+                    let seconds = match other {
+                        Outcome::Overloaded { retry_after, .. } => retry_after,
+                        _ => 1 << tries,
+                    };
+                    self.wait(Duration::from_secs(seconds)).await;
                     tries += 1;
                     continue;
                 }

@@ -96,6 +96,11 @@ impl RecoveryState {
         }
     }
 
+    /// Returns whether no gateway has started a run for long after it was due.
+    pub(super) fn is_unattended(&self, now: u64) -> bool {
+        self.next_at.max(self.lease.map_or(0, |(_, end)| end)) + OVERLAP < now
+    }
+
     pub(super) fn open_request(&self) -> Option<&RecoveryRun> {
         self.status
             .requested

@@ -115,7 +115,6 @@ pub(super) async fn recover(
         ));
     };
     loop {
-        // An event that Stripe has delivered since the first pass makes room on its page for one from the next.
         for (event, json) in page.events()?.into_iter().rev() {
             if remaining.remove(&event.id) {
                 run.accept(event.into(), Bytes::copy_from_slice(json.as_bytes()))
@@ -123,9 +122,19 @@ pub(super) async fn recover(
             }
         }
         let Some(target) = targets.pop() else {
-            run.count(|counts| counts.known += remaining.len() as u64);
-            return Ok(Searched::default());
+            break;
         };
         (page, _) = api.get(run, &target).await?;
     }
+    // These have been delivered since the first pass, or an event that was listed late has pushed them off their page.
+    for id in remaining {
+        if run.has_arrived(&id, &[]).await? {
+            run.count(|counts| counts.known += 1);
+        } else {
+            let (json, _): (Box<RawValue>, _) = api.get(run, &format!("v1/events/{id}")).await?;
+            let json = Bytes::copy_from_slice(json.get().as_bytes());
+            run.accept(parse::<Listed>(&json)?.into(), json).await?;
+        }
+    }
+    Ok(Searched::default())
 }

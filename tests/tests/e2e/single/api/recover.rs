@@ -149,6 +149,40 @@ async fn scheduled_runs_give_up_an_event_that_has_been_redelivered_too_often() {
 }
 
 #[tokio::test]
+async fn the_cursor_outlasts_a_restart_a_renamed_repository_and_a_refused_request() {
+    let (application, provider) = (Application::start().await, Provider::start().await);
+    let site = site_for(&application, &source("github", &provider, GITHUB));
+    let gateway = site.serve().await;
+    until_scheduled(&gateway, "github", |_| true).await;
+    let path = "tenants/acme/sources/github/recovery";
+    let before = Client::for_gateway(&gateway).get(path).await;
+    provider.records().gateway = Some(gateway.ingress);
+    gateway.stop().await;
+    provider.add_attempt("a", 502, 0, false);
+    provider.records().refusals = 1;
+    site.edit("repos/acme/shop", "orgs/acme");
+    let gateway = site.serve().await;
+    application.mock.until_calls(1).await;
+    assert_eq!(
+        Client::for_gateway(&gateway).get(path).await["enabled_at"],
+        before["enabled_at"]
+    );
+}
+
+#[tokio::test]
+async fn an_event_that_stripe_lists_late_hides_no_other() {
+    let (application, provider) = (Application::start().await, Provider::start().await);
+    let site = site_for(&application, &source("stripe", &provider, STRIPE));
+    let _gateway = site.serve().await;
+    for number in 0..101 {
+        provider.add_event(&format!("evt_{number}"), "invoice.paid", 600);
+    }
+    provider.records().late_event = Some(50);
+    site.expect("sources recover acme/stripe --since 1h", 0, "101 recovered")
+        .await;
+}
+
+#[tokio::test]
 async fn a_fetched_stripe_event_and_its_webhook_are_one_event_in_either_order() {
     let (application, provider) = (Application::start().await, Provider::start().await);
     let site = site_for(
@@ -258,6 +292,12 @@ async fn a_source_of_the_api_is_recovered_within_its_tenants_rate_and_only_an_ad
             .await
             .to_string()
             .contains(TOKEN)
+    );
+    let mut moved = client.get("tenants/acme/sources/stripe").await["settings"].take();
+    moved["recover"]["api_url"] = format!("{}/other", provider.url).into();
+    assert_contains(
+        &client.expect(put, moved, 422).await.to_string(),
+        "must be sent again",
     );
     provider.add_event("evt_1", "invoice.paid", 600);
     provider.add_event("evt_2", "invoice.paid", 600);

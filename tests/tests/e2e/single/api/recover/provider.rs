@@ -31,6 +31,10 @@ pub(super) struct Records {
     /// The numbers of the requests that get a rate limit.
     pub limited: Vec<usize>,
     pub requests: usize,
+    /// The number of requests for a redelivery that GitHub has yet to refuse.
+    pub refusals: usize,
+    /// The position at which Stripe inserts the event `evt_late` when a second page is requested.
+    pub late_event: Option<usize>,
 }
 
 #[derive(Clone, Default)]
@@ -154,7 +158,15 @@ impl Provider {
         assert_eq!(parameter("delivery_success"), Some("false"));
         let [since, until] = ["created[gte]", "created[lt]"]
             .map(|name| parameter(name).unwrap().parse::<u64>().unwrap());
-        let records = self.records();
+        let mut records = self.records();
+        if let Some(index) = records
+            .late_event
+            .take_if(|_| parameter("starting_after").is_some())
+        {
+            let mut event = records.events[index].clone();
+            event["id"] = "evt_late".into();
+            records.events.insert(index, event);
+        }
         let earlier = |id: &str| {
             records
                 .events
@@ -244,6 +256,11 @@ async fn respond(
         )
         .into_response(),
         ("POST", ["hook", "deliveries", id, "attempts"]) => {
+            let refusals = provider.records().refusals;
+            if let Some(left) = refusals.checked_sub(1) {
+                provider.records().refusals = left;
+                return StatusCode::UNPROCESSABLE_ENTITY.into_response();
+            }
             // The redelivery is recorded even if the client is killed.
             let guid = provider.guid(id);
             tokio::spawn(provider.redeliver(guid)).await.unwrap();
@@ -255,6 +272,15 @@ async fn respond(
                 .into_response()
         }
         ("GET", ["v1", "events"]) => provider.list_events(parameter).to_string().into_response(),
+        ("GET", ["v1", "events", id]) => json!(
+            provider
+                .records()
+                .events
+                .iter()
+                .find(|event| event["id"] == *id)
+        )
+        .to_string()
+        .into_response(),
         _ => StatusCode::NOT_FOUND.into_response(),
     }
 }
