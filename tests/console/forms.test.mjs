@@ -266,7 +266,6 @@ scenario('a source gets its recovery in the form, and its missed events are coun
   await finds('/tenants/acme/sources/github', 'Latest scheduled run');
   await press('Count them');
   await finds('/tenants/acme/sources/github', '1 can be recovered');
-  if (process.env.SHOT) await page.screenshot({ path: process.env.SHOT, fullPage: true });
   await follow('Edit');
   assert.ok(!(await page.content()).includes(SECRET));
   await press('Save');

@@ -13,6 +13,7 @@ const SOURCE: &str = concat!(
     include_str!("aws.rs"),
     include_str!("../../schema/src/limits.rs"),
     include_str!("../../schema/src/source.rs"),
+    include_str!("../../schema/src/recover.rs"),
     include_str!("api.rs"),
     include_str!("sso.rs"),
     include_str!("tls_sections.rs")

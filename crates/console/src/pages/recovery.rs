@@ -50,7 +50,6 @@ pub(super) async fn status(visit: &Visit) -> Markup {
     let status: Result<RecoveryStatus> =
         visit.get(&format!("{}/recovery", source_path(visit))).await;
     html! {
-        h2 { "Recovery of missed events" }
         @match &status {
             Err(problem) => (problem),
             Ok(status) => dl.card.facts {

@@ -98,6 +98,7 @@ pub(crate) async fn show(visit: Arc<Visit>) -> Result<Reply> {
                 }
             }
         }
+        @if recovery.is_some() { h2 { "Recovery of missed events" } }
         @if recovery.is_some() && (visit.is_admin() || can_edit) { (recovery::form(&visit)) }
         div data-refresh=[deliveries.is_ok().then_some(2)] { @if let Some(recovery) = &recovery { (recovery) } @match &deliveries { Ok(markup) => (markup), Err(problem) => (problem) } }
     };

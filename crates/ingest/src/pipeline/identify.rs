@@ -273,7 +273,7 @@ impl Identifier {
     }
 
     /// Returns the claim TTL for an event that has an id.
-    fn claim_ttl(&self, source: &Source) -> Duration {
+    pub(super) fn claim_ttl(&self, source: &Source) -> Duration {
         let ttl = source.policy.claim_ttl;
         if !source.policy.claim_ttl_follows_queue {
             return ttl;

@@ -5,6 +5,7 @@
 //! with its API version. It then continues as one more delivery of the claimed event, with the same idempotency key.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use data_encoding::HEXLOWER;
 use hookgate_backend::Backend;
@@ -105,6 +106,11 @@ impl<B: Backend> Acceptor<B> {
 }
 
 impl<B: Backend> Gateway<B> {
+    /// Returns the time for which a source's events are remembered.
+    pub fn claim_ttl(&self, source: &Source) -> Duration {
+        self.identifier.claim_ttl(source)
+    }
+
     /// Returns whether an event has been accepted. If the source identifies events by their content too, it is found only with
     /// the exact `body` of its webhook.
     pub async fn has_accepted(

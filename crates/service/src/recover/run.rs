@@ -62,10 +62,7 @@ impl<'a> Run<'a> {
         Self {
             gateway,
             source,
-            since: stored
-                .since
-                .0
-                .max(oldest_claim(source, gateway.clock.wall_ms())),
+            since: stored.since.0.max(oldest_claim(gateway, source)),
             until,
             only_counts: stored.dry_run,
             is_requested,
@@ -155,7 +152,7 @@ impl<'a> Run<'a> {
             if event.occurred_at
                 < Some(
                     self.now()
-                        .saturating_sub(millis(self.source.policy.claim_ttl)),
+                        .saturating_sub(millis(self.gateway.claim_ttl(self.source))),
                 )
             {
                 self.count(|counts| counts.abandoned += 1);

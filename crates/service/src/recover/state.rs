@@ -3,10 +3,13 @@
 use hookgate_control::{RecoveryCounts, RecoveryRun, RecoveryStatus, Timestamp};
 use hookgate_delivery::parking::ParkingError;
 use hookgate_engine::notify::source_records::SourceRecords;
+use hookgate_ingest::pipeline::Gateway;
 use hookgate_ingest::tenants::{RecoverySettings, Source};
 use hookgate_process::clock::millis;
 use hookgate_worker::hosted::ParkingHandle;
 use serde::{Deserialize, Serialize};
+
+use crate::backends::Backends;
 
 /// The time that each scheduled run searches again, because a provider may list an event late.
 const OVERLAP: u64 = 10 * 60_000;
@@ -44,8 +47,11 @@ pub(crate) struct RecoveryState {
 }
 
 /// Returns the earliest time of which all events still have their claims, also at the end of a long run.
-pub(super) fn oldest_claim(source: &Source, now: u64) -> u64 {
-    now.saturating_sub(millis(source.policy.claim_ttl) / 10 * 9)
+pub(crate) fn oldest_claim(gateway: &Gateway<Backends>, source: &Source) -> u64 {
+    gateway
+        .clock
+        .wall_ms()
+        .saturating_sub(millis(gateway.claim_ttl(source)) / 10 * 9)
 }
 
 fn new_run(since: u64, dry_run: bool, now: u64) -> RecoveryRun {
@@ -109,11 +115,10 @@ impl RecoveryState {
     }
 
     /// Adds a requested run. Returns `false` if there is an unfinished one.
-    pub fn request(&mut self, source: &Source, (since, dry_run): (u64, bool), now: u64) -> bool {
+    pub fn request(&mut self, oldest_claim: u64, (since, dry_run): (u64, bool), now: u64) -> bool {
         let is_free = self.open_request().is_none();
         if is_free {
-            self.status.requested =
-                Some(new_run(since.max(oldest_claim(source, now)), dry_run, now));
+            self.status.requested = Some(new_run(since.max(oldest_claim), dry_run, now));
         }
         is_free
     }

@@ -155,7 +155,10 @@ impl SourceTask {
                 let taken = match (state.open_request(), wait_for(state.next_at, every)) {
                     (Some(run), _) => (run.clone(), true),
                     (None, Some(wait)) if !*is_first => return Err(wait),
-                    (None, _) => (state.schedule(oldest_claim(&source, now), now), false),
+                    (None, _) => (
+                        state.schedule(oldest_claim(&self.gateway, &source), now),
+                        false,
+                    ),
                 };
                 state.lease = Some((self.id, now + LEASE));
                 Ok(taken)

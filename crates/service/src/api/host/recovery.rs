@@ -4,7 +4,7 @@ use async_trait::async_trait;
 use hookgate_control::{RecoveryHost, RecoveryHostError, RecoveryStatus};
 
 use super::TenantHost;
-use crate::recover::state::RecoveryState;
+use crate::recover::state::{RecoveryState, oldest_claim};
 
 #[async_trait]
 impl RecoveryHost for TenantHost {
@@ -28,7 +28,8 @@ impl RecoveryHost for TenantHost {
         let now = gateway.clock.wall_ms();
         let name = format!("{tenant}/{name}");
         let add_request = |state: &mut RecoveryState| {
-            request.is_none_or(|request| state.request(source, request, now))
+            request
+                .is_none_or(|request| state.request(oldest_claim(&gateway, source), request, now))
         };
         let updated =
             RecoveryState::update(&store, (&name, &recovery.settings), now, add_request).await;

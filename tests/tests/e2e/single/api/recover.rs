@@ -63,8 +63,8 @@ async fn github_redelivers_only_what_has_neither_a_success_nor_a_claim_oldest_fi
         .assert_status(&github_webhook("timed-out"), 202)
         .await;
     for (guid, status, age) in [
-        ("too-old", 502, 7200),
-        ("a", 502, 90),
+        ("too-old", 502, 50 * 3600),
+        ("a", 502, 47 * 3600),
         ("fine", 202, 80),
         ("timed-out", 504, 70),
         ("b", 401, 60),
@@ -78,7 +78,7 @@ async fn github_redelivers_only_what_has_neither_a_success_nor_a_claim_oldest_fi
         scheduled["counts"]["undelivered"], 0,
         "recovery was off then"
     );
-    let command = "sources recover acme/github --since 1h";
+    let command = "sources recover acme/github --since 2d";
     site.expect(
         &format!("{command} --dry-run"),
         0,

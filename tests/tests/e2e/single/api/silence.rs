@@ -140,7 +140,6 @@ async fn in_a_fleet_an_event_at_one_gateway_ends_the_silence_at_all() {
         "hookgate.source.recovered"
     );
     let [first_gateway, other] = gateways;
-    until_drained(&first_gateway).await;
     first_gateway.stop().await;
     other.until_metric(METRIC, 1).await;
     let second = notification(&subscriber, 3).await;

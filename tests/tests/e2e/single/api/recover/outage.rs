@@ -37,7 +37,7 @@ async fn recover_after_an_outage(count: usize) {
     let tables = ["store", "queue"]
         .map(|table| format!("[{table}]\nkind = 'postgres'\ndatabase = 'main'\n"));
     let file = format!(
-        "{}{}[parking]\ndatabase = 'main'\n{}{}{}",
+        "{}{}[worker]\nvisibility = '3s'\n[parking]\ndatabase = 'main'\n{}{}{}",
         shared(&database.url),
         tables.concat(),
         global(&application),
@@ -84,7 +84,12 @@ async fn recover_after_an_outage(count: usize) {
     })
     .await;
     retry_some(&provider, &gateways[1], 3..count).await;
-    until_drained(&gateways[0]).await;
+    gateways[0]
+        .until_metric(r#"hookgate_queue_depth{state="visible"}"#, 0)
+        .await;
+    for gateway in gateways {
+        gateway.stop().await;
+    }
     let mut keys = BTreeMap::<_, BTreeSet<_>>::new();
     for (id, key) in ids(&application).into_iter().zip(application.mock.keys()) {
         keys.entry(id).or_default().insert(key);
