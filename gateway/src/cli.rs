@@ -37,6 +37,7 @@ mod status;
 mod stored_tenants;
 mod stores;
 mod table;
+mod times;
 mod worker;
 
 use std::io::Write;

@@ -58,15 +58,20 @@ fn estimate(file: &RecordFile) -> Option<&HashMap<Option<String>, u64>> {
 }
 
 /// Claim keys and ordering keys begin with the tenant's name and a dot, unless they are digests, which have no dot. The
-/// claim of a shared source's event has the owner's name, so its group comes first.
+/// claim of a shared source's event has the owner's name, so its group decides.
 fn tenant_of(key: &RecordKey, value: &RecordValue) -> Option<String> {
     let prefix_of = |name: &str| Some(name.split_once('.')?.0.to_owned());
     match key.kind {
         RecordKind::Claim => {
             let group = decode_claim(value).ok().map(|claim| claim.group);
-            group
-                .and_then(|group| prefix_of(&group))
-                .or_else(|| prefix_of(&key.name))
+            let group = group.unwrap_or_default();
+            let is_shared = group
+                .split('.')
+                .nth(1)
+                .is_some_and(|source| source.contains('_'));
+            prefix_of(&key.name)
+                .filter(|_| !is_shared)
+                .or_else(|| prefix_of(&group))
         }
         RecordKind::Sent => prefix_of(&key.name),
         RecordKind::Receipt => None,

@@ -8,6 +8,7 @@
 //! `[store]`, `[queue]` and `[aws]` each have one file that also defines their settings, so each kind of backend is
 //! configured in one place.
 
+mod account_settings;
 pub mod accounts;
 mod acme;
 pub mod admin;

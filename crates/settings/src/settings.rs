@@ -166,7 +166,7 @@ pub struct Settings {
     /// The sources of all tenants. Copies of the settings share them, because there may be tens of thousands.
     pub sources: Arc<Vec<SourceSettings>>,
     /// The tenants that have accounts.
-    pub accounts: Arc<Vec<crate::accounts::AccountHolder>>,
+    pub accounts: Arc<Vec<crate::account_settings::AccountHolder>>,
 }
 
 /// The directory of the operator's own plugins and presets.
@@ -441,7 +441,7 @@ pub struct SourceSettings {
     /// How the provider is asked for missed events.
     pub recovery: Option<crate::recover::UnreadRecovery>,
     /// The location of an event's account, if the source is shared.
-    pub account: Option<crate::accounts::AccountSetting>,
+    pub account: Option<crate::account_settings::AccountSetting>,
     /// The location of the ordering key. If `None`, the plugin decides.
     pub ordering_key: Option<KeyLocator>,
     /// Whether the compressed or the decompressed body is signed. If `None`, the plugin decides.

@@ -7,7 +7,7 @@ use std::sync::{MutexGuard, PoisonError};
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 
-use super::labels::{DeliveryLabels, SourceStepLabels};
+use super::labels::{DeliveryLabels, SourceLabels, SourceStepLabels};
 use super::{OutcomeLabel, SourceMetrics, Step, Telemetry};
 
 #[derive(Default)]
@@ -59,6 +59,12 @@ impl Telemetry {
     }
 
     fn remove_common_series(&self, tenant: &str, source: &str) {
+        let labels = SourceLabels {
+            tenant: tenant.into(),
+            source: source.into(),
+        };
+        self.silent.remove(&labels);
+        self.recovery_failing.remove(&labels);
         for outcome in OutcomeLabel::ALL {
             self.deliveries.remove(&DeliveryLabels {
                 tenant: tenant.into(),

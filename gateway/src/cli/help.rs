@@ -154,6 +154,7 @@ Examples:
   hookgate sources show shop/github
   hookgate sources update shop/github keep_signature=true max_age=
   hookgate sources rotate shop/github env:NEW_SECRET --overlap 1h
+  hookgate sources recover shop/github --since 2d --dry-run
   hookgate sources delete shop/github
 
 Exit codes:

@@ -16,7 +16,6 @@ mod search;
 mod show;
 
 use std::io::{self, Write};
-use std::time::{Duration, UNIX_EPOCH};
 
 use access::History;
 use clap::{Args, Subcommand};
@@ -27,6 +26,7 @@ use hookgate_settings::{Problem, Problems};
 
 use super::admin_client::{AdminClientError, exit_code, running_history};
 use super::api::OptionalApi;
+use super::times::time;
 use super::{ConfigFile, help};
 
 /// The maximum number of gaps that are printed as text.
@@ -255,14 +255,6 @@ pub(super) fn write_json(value: &impl serde::Serialize, out: &mut dyn Write) -> 
 
 fn count(number: u64, noun: &str) -> String {
     format!("{number} {noun}{}", if number == 1 { "" } else { "s" })
-}
-
-pub(super) fn time(ms: u64) -> String {
-    // RFC 3339 ends with the year 9999.
-    humantime::format_rfc3339_millis(
-        UNIX_EPOCH + Duration::from_millis(ms.min(253_402_300_799_999)),
-    )
-    .to_string()
 }
 
 /// Prints the latest gaps.

@@ -21,6 +21,17 @@ const RULES: &str = "
     delete tenants/{tenant}/sources/{name} o
     put tenants/{tenant}/sources/{name}/secrets/{secret} o
     post tenants/{tenant}/sources/{name}/test o
+    get tenants/{tenant}/sources/{name}/event-gaps vo
+    get tenants/{tenant}/sources/{name}/recovery vo
+    post tenants/{tenant}/sources/{name}/recovery o
+    get tenants/{tenant}/silent-sources vo
+    get silent-sources v
+    get tenants/{tenant}/accounts vo
+    get tenants/{tenant}/accounts/{owner}/{source}/{account} vo
+    put tenants/{tenant}/accounts/{owner}/{source}/{account}
+    delete tenants/{tenant}/accounts/{owner}/{source}/{account}
+    post tenants/{tenant}/accounts/{owner}/{source}/{account}/replay
+    get unbound-accounts v
     get tenants/{tenant}/destinations vo
     get tenants/{tenant}/destinations/{name} vo
     put tenants/{tenant}/destinations/{name} o
@@ -110,6 +121,7 @@ fn valid_input(route: &str) -> (&'static str, Value) {
         "post tenants/{tenant}/parked" | "post parked" => json!({ "action": "drop", "filter": {} }),
         "post erasures" => json!({ "tenant": "acme", "all": true }),
         "post claims/forget" => json!({ "event": "acme/x/1" }),
+        _ if route.ends_with("recovery") => json!({ "since": "2020-01-01T00:00:00Z" }),
         _ if route.ends_with("{secret}") => json!({ "value": "v", "overlap": "0s" }),
         _ => json!({}),
     };
@@ -127,6 +139,12 @@ fn every_route_admits_exactly_the_tokens_of_its_rule() {
     for kind in ["sources", "destinations", "routes"] {
         process.admin(&format!("PUT tenants/acme/{kind}/x"), &json!({}), 201);
     }
+    process.admin(
+        "PUT tenants/other/sources/shared",
+        &json!({ "account": "auto" }),
+        201,
+    );
+    process.admin("PUT tenants/acme/accounts/other/shared/1", &json!({}), 201);
     let id = column(&process.get("tokens"), "id")[0].to_owned();
     let delivery = site.create_history();
     let replay = json!({ "filter": {}, "to": "x" });
@@ -154,6 +172,7 @@ fn every_route_admits_exactly_the_tokens_of_its_rule() {
                 ("{tenant}", "acme"),
                 ("{name}", "x"),
                 ("{secret}", "x"),
+                ("{owner}/{source}/{account}", "other/shared/1"),
                 ("{id}", &id),
                 ("{plugin}", "x"),
                 ("{replay}", &job),

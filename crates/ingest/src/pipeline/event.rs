@@ -68,6 +68,22 @@ impl Recipient {
     }
 }
 
+/// Identifies an event in the record of a duplicate or a rejection.
+pub(super) struct EventLabel {
+    /// The `ce-id`, if the history needs it.
+    pub(super) id: String,
+    pub(super) recipient: Option<Recipient>,
+}
+
+impl EventLabel {
+    /// Returns the tenant and the source whose history has the event.
+    pub(super) fn names<'a>(&'a self, source: &'a Source) -> (&'a Name, &'a Name) {
+        self.recipient
+            .as_ref()
+            .map_or((&source.tenant, &source.name), Recipient::names)
+    }
+}
+
 /// A message that was built before the event's claim.
 pub(super) struct PreparedMessage {
     pub(super) message: Message,

@@ -12,24 +12,8 @@ use http::header::CONTENT_TYPE;
 use uuid::Uuid;
 
 use super::DeliveryLog;
-use super::event::{PendingEvent, Recipient};
+use super::event::{EventLabel, PendingEvent};
 use crate::tenants::Source;
-
-/// Identifies an event in the record of a duplicate or a rejection.
-pub(super) struct EventLabel {
-    /// The `ce-id`, if the history needs it.
-    pub(super) id: String,
-    pub(super) recipient: Option<Recipient>,
-}
-
-impl EventLabel {
-    /// Returns the tenant and the source whose history has the event.
-    pub(super) fn names<'a>(&'a self, source: &'a Source) -> (&'a Name, &'a Name) {
-        self.recipient
-            .as_ref()
-            .map_or((&source.tenant, &source.name), Recipient::names)
-    }
-}
 
 /// Converts a form, or a body in another charset, to the JSON that a filter would see as `body`.
 fn as_json(headers: &HeaderMap, body: Bytes) -> Bytes {

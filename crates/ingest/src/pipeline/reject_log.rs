@@ -9,7 +9,7 @@ use hookgate_process::clock::SharedClock;
 use hookgate_telemetry::{SharedTelemetry, target};
 use uuid::Uuid;
 
-use super::history::EventLabel;
+use super::event::EventLabel;
 use crate::outcome::{Outcome, OverloadLimit};
 use crate::rejects::{RejectCause, RejectLog, RejectedDelivery};
 use crate::tenants::Source;

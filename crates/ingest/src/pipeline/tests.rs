@@ -456,12 +456,14 @@ async fn a_response_that_the_plugin_asks_for_is_kept_for_duplicates() {
 
 #[tokio::test]
 async fn a_dropped_connection_does_not_cancel_the_event() {
-    let rig = embedded();
-    let mut delivery = Box::pin(rig.deliver("{}"));
     // One poll authenticates the delivery, registers it as in flight and starts the work. Then the provider
-    // disconnects.
-    assert!(futures_poll(delivery.as_mut()).is_pending());
-    drop(delivery);
+    // disconnects. On a busy machine, the database's thread may commit within that poll.
+    let is_interrupted =
+        |rig: &TestGateway<_>| futures_poll(Box::pin(rig.deliver("{}")).as_mut()).is_pending();
+    let rig = std::iter::repeat_with(embedded)
+        .take(10)
+        .find(is_interrupted)
+        .unwrap();
     assert!(rig.gateway.drain(Duration::from_secs(30)).await);
     assert_eq!(rig.messages().len(), 1);
     assert!(matches!(rig.deliver("{}").await, Outcome::Duplicate(_)));

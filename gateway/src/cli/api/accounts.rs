@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 use super::objects::NamedTenant;
 use super::{ApiArgs, ApiCommand, ObjectName, encode, name, parse, print};
 use crate::cli::admin_client::AdminClientError;
-use crate::cli::history::filter::moment;
+use crate::cli::times::moment;
 
 /// The subcommands of `accounts`.
 #[derive(Debug, Subcommand)]

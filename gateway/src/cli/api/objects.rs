@@ -75,9 +75,9 @@ pub enum ObjectCommand {
 pub struct NamedObject {
     /// The object's tenant and name
     #[arg(value_name = "TENANT/NAME")]
-    pub(super) object: ObjectName,
+    object: ObjectName,
     #[command(flatten)]
-    pub(super) api: ApiArgs,
+    api: ApiArgs,
 }
 
 /// The arguments of `create` and `update`.

@@ -10,11 +10,9 @@ use hookgate_recovery::restore::counted;
 use http::Method;
 use serde_json::json;
 
-use super::objects::NamedObject;
-use super::{ApiCommand, parse};
+use super::{ApiArgs, ApiCommand, ObjectName, parse};
 use crate::cli::admin_client::{AdminClientError, runtime};
-use crate::cli::history::filter::moment;
-use crate::cli::history::time;
+use crate::cli::times::{moment, time};
 
 const POLL: Duration = Duration::from_millis(300);
 
@@ -24,14 +22,17 @@ const PROGRESS: Duration = Duration::from_secs(3);
 /// The arguments of `sources recover`.
 #[derive(Debug, Args)]
 pub struct RecoverArgs {
-    #[command(flatten)]
-    named: NamedObject,
+    /// The source's tenant and name
+    #[arg(value_name = "TENANT/SOURCE")]
+    source: ObjectName,
     /// Search back to this time, such as 2d or 2026-01-31
     #[arg(long, value_name = "TIME", value_parser = moment)]
     since: Moment,
     /// Only count the missed events
     #[arg(long)]
     dry_run: bool,
+    #[command(flatten)]
+    api: ApiArgs,
 }
 
 fn summary(run: &RecoveryRun) -> String {
@@ -57,8 +58,8 @@ fn summary(run: &RecoveryRun) -> String {
 
 impl ApiCommand for RecoverArgs {
     fn call(&self, out: &mut dyn Write, err: &mut dyn Write) -> Result<(), AdminClientError> {
-        let client = self.named.api.connect()?;
-        let path = format!("{}/recovery", self.named.object.path("sources"));
+        let client = self.api.connect()?;
+        let path = format!("{}/recovery", self.source.path("sources"));
         let request = json!({ "since": Timestamp(self.since.millis), "count_only": self.dry_run });
         let requested = |body| {
             let run = parse::<RecoveryStatus>(body)?.requested;

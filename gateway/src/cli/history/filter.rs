@@ -4,13 +4,13 @@ use std::io::{self, Write};
 
 use hookgate_config::units::{Moment, Period, flag};
 use hookgate_history::{ACCOUNT_FIELD, Filter, Order, RemovedPeriod, State};
-use hookgate_process::clock::{Clock as _, SystemClock};
 
 use super::access::History;
 use super::{SourceFilter, only_tenant, trimmed};
 use crate::cli::admin_client::{AdminClientError, running_config};
 use crate::cli::api::OptionalApi;
 use crate::cli::api::accounts::account;
+use crate::cli::times::moment;
 
 /// The arguments that select events.
 #[derive(Debug, clap::Args)]
@@ -46,10 +46,6 @@ pub struct EventFilter {
     /// Only events with this value at a JSON pointer that their source names in `search`; can be repeated
     #[arg(long, value_name = "POINTER=VALUE", value_parser = field)]
     pub field: Vec<(String, String)>,
-}
-
-pub(in crate::cli) fn moment(text: &str) -> Result<Moment, &'static str> {
-    flag::time(text, SystemClock.wall_ms())
 }
 
 fn field(text: &str) -> Result<(String, String), &'static str> {

@@ -17,8 +17,8 @@ use tokio::time::sleep;
 use super::forward::{EventForwarder, to_message};
 use crate::cli::admin_client::{AdminClientError, runtime};
 use crate::cli::api::{ApiClient, ObjectName};
-use crate::cli::history::time;
 use crate::cli::source;
+use crate::cli::times::time;
 
 /// The interval between polls.
 const POLL: Duration = Duration::from_millis(500);

@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 
 use crate::cli::admin_client::{AdminClientError, Result};
 use crate::cli::api::{ApiClient, NO_WHO, parse, with_query};
-use crate::cli::history::time;
+use crate::cli::times::time;
 use crate::cli::{CONFIG, FAILED};
 
 /// The maximum number of keys in a page, and of events that are shown of one key.
