@@ -182,10 +182,10 @@ impl SilenceWatcher<'_> {
         // A failure is not retried, because a gateway that watches no source need not have access to the store.
         if self.tenants.sources().next().is_some() && !std::mem::replace(&mut self.has_listed, true)
         {
-            // A source that this gateway does not have may be another gateway's.
+            // A tenant of the API may not have been loaded yet, and an unknown one may be another gateway's.
             let is_known = |name: &String| {
                 let (tenant, source) = name.split_once('/').unwrap_or_default();
-                self.tenants.find(tenant, source).is_some()
+                self.tenants.is_in_file(tenant) || self.tenants.find(tenant, source).is_some()
             };
             let recorded = store.watched_sources().await?;
             self.unwatched.extend(recorded.into_iter().filter(is_known));

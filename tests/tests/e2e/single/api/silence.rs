@@ -86,6 +86,25 @@ async fn the_time_starts_again_for_a_source_that_was_not_watched_in_between() {
 }
 
 #[tokio::test]
+async fn a_silence_ends_if_its_source_is_removed_while_no_gateway_runs() {
+    let subscriber = Application::start().await;
+    let others = setup::orders("acme", "other", "SECRET");
+    let site = SingleSite::new(&(sections(&subscriber, "expect_every = '1s'") + &others));
+    let gateway = site.serve().await;
+    let silent = notification(&subscriber, 1).await;
+    until_drained(&gateway).await;
+    gateway.stop().await;
+    site.configure(
+        &sections(&subscriber, "").replace(&setup::orders("acme", "orders", "SECRET"), &others),
+    );
+    let _gateway = site.serve().await;
+    assert_eq!(
+        notification(&subscriber, 2).await["incident"],
+        silent["incident"]
+    );
+}
+
+#[tokio::test]
 async fn a_shutdown_stores_the_time_of_the_latest_event() {
     let subscriber = Application::start().await;
     let site = site_with(&sections(&subscriber, "expect_every = '1h'"));
