@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use hookgate_ingest::tenants::{ProviderWebhook, Recovery, RecoverySettings};
 use hookgate_net::address::{ip_literal, is_local_host, is_public};
-use hookgate_schema::{RecoverTable, RepeatPolicy, SameIdPolicy, Source};
+use hookgate_schema::{RecoverTable, Redelivery, RepeatPolicy, SameIdPolicy, Source};
 use http::Uri;
 
 use crate::problem::{KeyPath, Problem, Problems};
@@ -113,6 +113,12 @@ fn parse(
     directory: &Path,
 ) -> Result<UnreadRecovery, Invalid> {
     let (webhook, default_url) = match source.plugin.as_deref() {
+        Some("github") if source.redelivery == Some(Redelivery::Forward) => {
+            return Err((
+                "",
+                "a redelivery that recovery requests could be forwarded as a second event\nhint: remove the source's `redelivery`",
+            ));
+        }
         Some("github") => (github(table)?, "https://api.github.com"),
         Some("stripe") => (stripe(table, source)?, "https://api.stripe.com"),
         _ => {

@@ -54,9 +54,7 @@ async fn until_scheduled(
 #[tokio::test]
 async fn github_redelivers_only_what_has_neither_a_success_nor_a_claim_oldest_first() {
     let (application, provider) = (Application::start().await, Provider::start().await);
-    let file =
-        source("github", &provider, GITHUB).replace("plugin =", "redelivery = 'forward'\nplugin =");
-    let site = site_for(&application, &file);
+    let site = site_for(&application, &source("github", &provider, GITHUB));
     let gateway = site.serve().await;
     provider.records().gateway = Some(gateway.ingress);
     gateway
@@ -357,4 +355,10 @@ async fn check_explains_each_mistake_in_recover() {
         ));
         site.expect("check --offline", code, text).await;
     }
+    site.edit(
+        "plugin = 'shopify'",
+        "plugin = 'github'\nredelivery = 'forward'",
+    );
+    site.expect("check --offline", 78, "forwarded as a second event")
+        .await;
 }
