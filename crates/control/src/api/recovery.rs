@@ -83,15 +83,7 @@ async fn start_recovery(
     call: Call,
     JsonBody(request): JsonBody<RecoveryRequest>,
 ) -> ApiResult<Response> {
-    if !tenant.scope.has_source(&name) {
-        return Err(ApiError::not_found("source"));
-    }
-    if !tenant.scope.may_change_source(&name) {
-        return Err(ApiError::forbidden(
-            "",
-            "only an admin token may recover a source that a tenant token cannot change",
-        ));
-    }
+    tenant.check_may_change_source(&name, "recover")?;
     if request.since.0 >= tenant.now() {
         return Err(ApiError::invalid("since", "the time must be in the past"));
     }

@@ -91,6 +91,20 @@ impl Scoped {
         Arc::clone(&self.state.backlogs)
     }
 
+    /// Fails unless the source exists and the token could change it. `action` completes the message.
+    pub fn check_may_change_source(&self, name: &str, action: &str) -> ApiResult<()> {
+        if !self.scope.has_source(name) {
+            return Err(ApiError::not_found("source"));
+        }
+        if !self.scope.may_change_source(name) {
+            let message = format!(
+                "only an admin token may {action} a source that a tenant token cannot change"
+            );
+            return Err(ApiError::forbidden("", message));
+        }
+        Ok(())
+    }
+
     /// Writes an audit record. `object` is a path below the tenant.
     pub async fn audit(&self, action: &'static str, object: String) -> ApiResult<()> {
         self.audit_of(&self.scope.tenant, action, object).await

@@ -90,15 +90,7 @@ async fn send_test_event(
     call: Call,
     JsonBody(settings): JsonBody<TestEventSettings>,
 ) -> ApiResult<Response> {
-    if !tenant.scope.has_source(&name) {
-        return Err(ApiError::not_found("source"));
-    }
-    if !tenant.scope.may_change_source(&name) {
-        return Err(ApiError::forbidden(
-            "",
-            "only an admin token may send a test event to a source that a tenant token cannot change",
-        ));
-    }
+    tenant.check_may_change_source(&name, "send a test event to")?;
     let object = format!("sources/{name}");
     let event = settings.into_event(tenant_name, name)?;
     if call.is_dry_run {
