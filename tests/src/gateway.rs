@@ -3,7 +3,7 @@
 mod expect;
 
 use std::fs::{self, File, OpenOptions};
-use std::io;
+use std::io::{self, Read as _, Seek as _, SeekFrom};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::{ExitStatus, Stdio};
@@ -13,7 +13,6 @@ use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, BufReader};
 use tokio::process::{Child, ChildStdout, Command};
-use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
 /// The startup timeout. It is generous so that a busy machine does not fail a test.
@@ -23,8 +22,6 @@ pub(crate) const START_TIMEOUT: Duration = Duration::from_mins(1);
 pub struct Gateway {
     child: Child,
     stdout: BufReader<ChildStdout>,
-    /// The task that copies the gateway's standard error to its log file.
-    log: JoinHandle<()>,
     /// The address on which the gateway accepts webhooks.
     pub ingress: SocketAddr,
     /// The address of the admin listener, which serves health checks and metrics.
@@ -114,37 +111,30 @@ impl Gateway {
             path: built("hookgate"),
             source,
         };
-        let log = open_log(directory).map_err(run)?;
+        let mut log = open_log(directory).map_err(run)?;
+        let log_start = log.metadata().map_err(run)?.len();
+        // The gateway writes the file itself. A copy through a pipe would lag behind the gateway's responses.
         let mut child = command
             .stdout(Stdio::piped())
-            .stderr(Stdio::piped())
+            .stderr(log.try_clone().map_err(run)?)
             .spawn()
             .map_err(run)?;
         let stdout = child.stdout.take().ok_or(StartError::Timeout)?;
-        let mut stderr = child.stderr.take().ok_or(StartError::Timeout)?;
         let mut stdout = BufReader::new(stdout);
         let mut line = String::new();
         let read = timeout(START_TIMEOUT, stdout.read_line(&mut line)).await;
         read.map_err(|_| StartError::Timeout)?.map_err(run)?;
         let Some((ingress, admin)) = address(&line, "deliveries").zip(address(&line, "admin"))
         else {
-            let mut output = String::new();
-            let _ = stderr.read_to_string(&mut output).await;
             let status = child.wait().await.map_err(run)?;
-            return Err(StartError::Exited {
-                status,
-                stderr: output,
-            });
+            let mut stderr = String::new();
+            log.seek(SeekFrom::Start(log_start)).map_err(run)?;
+            log.read_to_string(&mut stderr).map_err(run)?;
+            return Err(StartError::Exited { status, stderr });
         };
-        // Keep reading standard error, so that the gateway never blocks on a full pipe.
-        let log = tokio::spawn(async move {
-            let mut log = tokio::fs::File::from_std(log);
-            let _ = tokio::io::copy(&mut stderr, &mut log).await;
-        });
         Ok(Self {
             child,
             stdout,
-            log,
             ingress,
             admin,
             queue: address(&line, "queue"),
@@ -236,14 +226,12 @@ impl Gateway {
         }
     }
 
-    /// Sends SIGTERM and waits until the gateway has exited and its log file is complete.
+    /// Sends SIGTERM and waits until the gateway has exited.
     pub async fn terminate(mut self) -> io::Result<ExitStatus> {
         self.signal(Signal::TERM)?;
         let mut rest = String::new();
         let _ = self.stdout.read_to_string(&mut rest).await;
-        let status = self.child.wait().await;
-        let _ = self.log.await;
-        status
+        self.child.wait().await
     }
 
     /// Returns every message in the queue, in order.
@@ -273,7 +261,7 @@ impl Gateway {
 
 fn open_log(directory: &Path) -> io::Result<File> {
     let mut options = OpenOptions::new();
-    options.create(true).append(true);
+    options.create(true).read(true).append(true);
     options.open(directory.join("log"))
 }
 

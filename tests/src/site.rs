@@ -2,8 +2,10 @@
 
 use std::fmt::Write as _;
 use std::fs;
+use std::io::ErrorKind;
 use std::path::Path;
 use std::sync::Arc;
+use std::thread::panicking;
 
 use serde_json::Value;
 use tempfile::TempDir;
@@ -164,10 +166,15 @@ impl Site {
         gateway
     }
 
-    /// Returns the program's log so far.
+    /// Returns the program's log so far, which is empty if the program has not been started.
     pub fn log(&self) -> String {
         let file = if self.is_worker { "worker.log" } else { "log" };
-        fs::read_to_string(self.path().join(file)).unwrap_or_default()
+        match fs::read(self.path().join(file)) {
+            // The last line may be incomplete, and end within a character.
+            Ok(log) => String::from_utf8_lossy(&log).into_owned(),
+            Err(error) if error.kind() == ErrorKind::NotFound || panicking() => String::new(),
+            Err(error) => panic!("cannot read {file}: {error}"),
+        }
     }
 
     /// Waits until the log contains `text`.
@@ -179,7 +186,7 @@ impl Site {
 impl Drop for Site {
     #[allow(clippy::print_stderr, reason = "the log of a test that fails")]
     fn drop(&mut self) {
-        if std::thread::panicking() {
+        if panicking() {
             let log = self.log();
             let lines: Vec<_> = log.lines().collect();
             let last = &lines[lines.len().saturating_sub(20)..];

@@ -2,6 +2,7 @@
 //! contain a secret.
 
 use std::fmt::Write as _;
+use std::io::{Read as _, Write as _};
 use std::time::Duration;
 
 use hookgate_tests::assert::assert_contains;
@@ -83,6 +84,20 @@ fn line<'a>(log: &'a str, description: &str) -> &'a str {
         (Some(line), None) => line,
         (first, second) => panic!("not one line of {description:?}: {first:?}, {second:?}\n{log}"),
     }
+}
+
+/// Other tests read the log without waiting. This one uses blocking I/O, so that no task of the test can write the file.
+#[tokio::test]
+async fn a_rejection_is_in_the_log_file_before_its_response_arrives() {
+    let fixture = fixture("info").await;
+    let mut stream = std::net::TcpStream::connect(fixture.gateway.ingress).unwrap();
+    stream.set_read_timeout(Some(DEADLINE)).unwrap();
+    let request = raw::request("POST", "/in/acme/unknown", &[], b"");
+    stream.write_all(&request).unwrap();
+    let mut status = [0; 12];
+    stream.read_exact(&mut status).unwrap();
+    assert_eq!(&status, b"HTTP/1.1 404");
+    assert_contains(&fixture.site.log(), "no such source: refused with 404");
 }
 
 #[tokio::test]

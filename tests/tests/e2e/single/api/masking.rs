@@ -48,8 +48,10 @@ async fn responses_rejections_and_settings_reveal_no_credential() {
         let path = format!("acme/{source}/{}", secret.replace('+', "%2B"));
         assert_eq!(status(&gateway, &path, "wrong", "c1").await, expected);
     }
-    until("both events are parked", async || {
+    until("all failures are reported", async || {
         client.get("events?state=parked").await["items"][1].is_object()
+            && client.get("rejections").await["items"][1].is_object()
+            && site.log().matches("its key is parked").count() == 2
     })
     .await;
     let mut shown = site.log();
