@@ -1,4 +1,4 @@
-//! What an adapter can do during one run: look up claims, queue fetched events, wait, and report its progress.
+//! The operations of a recovery run, which adapters use to look up claims, queue fetched events, wait and report progress.
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
