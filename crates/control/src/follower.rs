@@ -20,7 +20,7 @@ use tokio::sync::{oneshot, watch};
 use crate::host::Host;
 use crate::identity::{ControlGuard, ExpectedStore};
 use crate::metrics::ControlMetrics;
-use crate::store::accounts::FormerAccounts;
+use crate::model::former_accounts::FormerAccounts;
 use replica::Replica;
 
 /// The log target of this module and its submodules.

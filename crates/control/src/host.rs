@@ -26,6 +26,7 @@ use utoipa::ToSchema;
 use crate::keys::{Keyring, TokenDigest};
 use crate::model::brand::Brand;
 use crate::model::document::{SkippedObjects, TenantConfig, TenantDocument};
+use crate::model::former_accounts::FormerAccounts;
 use crate::model::state::TenantState;
 
 /// The settings that a reload can change.
@@ -83,6 +84,8 @@ pub struct TenantChange {
     pub history_retention: Option<Duration>,
     /// The queue to which an admin has assigned the tenant.
     pub queue: Option<QueueAssignment>,
+    /// The accounts that a deleted tenant had.
+    pub former: FormerAccounts,
 }
 
 /// The queues between which a tenant can be moved.

@@ -2,6 +2,7 @@
 
 pub(crate) mod brand;
 pub(crate) mod document;
+pub(crate) mod former_accounts;
 pub(crate) mod partial;
 pub(crate) mod state;
 

@@ -1,6 +1,7 @@
 //! One version of a worker's destinations, routes and retry policy. A reload replaces them together.
 
 pub(crate) mod changes;
+pub mod erased_accounts;
 mod fan_out;
 pub(crate) mod filter;
 pub(crate) mod health;

@@ -288,7 +288,7 @@ impl Replica {
                 updated_at: row.updated_at,
                 reserved_until: row.reserved_until,
                 is_finished: row.state == TenantState::Deleted,
-                former: Arc::new(serde_json::from_slice(&row.document).unwrap_or_default()),
+                former: Arc::new(row.former_accounts()),
             };
             (name.to_owned(), deletion)
         }));
@@ -386,6 +386,7 @@ impl Replica {
                 .as_deref()
                 .and_then(parse_duration),
             queue: document.queue.clone(),
+            former: row.map(TenantRow::former_accounts).unwrap_or_default(),
             state: row.map(|row| row.state),
             version: row.map_or(0, |row| row.version),
         });

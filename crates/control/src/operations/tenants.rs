@@ -18,9 +18,10 @@ use crate::access::{Actor, Role};
 use crate::error::Result;
 use crate::model::changed_fields;
 use crate::model::document::TenantDocument;
+use crate::model::former_accounts::FormerAccounts;
 use crate::model::state::TenantState;
 use crate::problem::{ApiError, ApiResult, Finding};
-use crate::store::accounts::{AccountChanges, FormerAccounts};
+use crate::store::accounts::AccountChanges;
 use crate::store::audit::AuditRecord;
 use crate::store::tenants::{INHERIT, TenantRow};
 

@@ -6,9 +6,7 @@
 use std::collections::{BTreeSet, HashMap};
 
 use hookgate_config::problem::{KeyPath, Problem};
-use hookgate_schema::BoundAccounts;
 use hookgate_sql::row;
-use serde::{Deserialize, Serialize};
 
 use super::ControlStore;
 use crate::error::Result;
@@ -56,16 +54,6 @@ impl AccountChanges {
             unbound: only_in(before, after),
         }
     }
-}
-
-/// The accounts that a tenant had when it was deleted. Its row keeps them as JSON in place of the document, because every
-/// process with a history of its own must erase their events.
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
-pub struct FormerAccounts {
-    /// The time of the deletion, in milliseconds since the Unix epoch.
-    pub deleted_at: u64,
-    /// The accounts.
-    pub accounts: BoundAccounts,
 }
 
 impl ControlStore {

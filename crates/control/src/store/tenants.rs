@@ -14,6 +14,7 @@ use super::audit::AuditRecord;
 use crate::error::{ControlError, Result};
 use crate::keys::Keyring;
 use crate::model::document::{TenantConfig, TenantDocument};
+use crate::model::former_accounts::FormerAccounts;
 use crate::model::state::TenantState;
 use crate::model::to_json;
 
@@ -68,6 +69,14 @@ pub(crate) struct TenantRow {
 }
 
 impl TenantRow {
+    /// Returns no accounts unless the tenant is deleted.
+    pub(crate) fn former_accounts(&self) -> FormerAccounts {
+        let document = self.state.is_deleted().then_some(&self.document);
+        document
+            .and_then(|document| serde_json::from_slice(document).ok())
+            .unwrap_or_default()
+    }
+
     /// Returns the row of a name that no tenant has had.
     pub fn unused(name: &str) -> Self {
         Self {

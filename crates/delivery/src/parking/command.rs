@@ -2,9 +2,9 @@
 //! file, against a shared store, and in a running worker's admin listener. Every change writes an audit record.
 
 pub mod filter;
-mod leading;
 mod removals;
 pub mod report;
+mod selected;
 mod skip;
 
 pub use filter::KeyFilter;

@@ -1,12 +1,12 @@
 //! Removes the notifications about a deleted tenant that have not been delivered yet.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use hookgate_delivery::parking::backlog::Backlog;
 use hookgate_delivery::parking::backlog::key::{KeyBacklog, RemovalReason};
 use hookgate_delivery::parking::backlog::record::{BacklogId, BacklogState, RetryRate};
-use hookgate_delivery::parking::backlog::store::{BacklogStore, after_position};
+use hookgate_delivery::parking::backlog::store::{BacklogStore, after_position, waiting_keys};
 use hookgate_delivery::parking::{EVENTS_PAGE, KEYS_PAGE, ParkingError};
 use serde_json::Value;
 
@@ -54,22 +54,8 @@ async fn remove_incident(
 /// Returns the waiting and parked keys of the notifications that no tenant owns.
 async fn operator_keys(store: &dyn BacklogStore) -> Result<BTreeSet<BacklogId>, ParkingError> {
     let prefix = format!("{SYSTEM}.");
-    let totals = store.overview().await?.totals;
-    let mut sizes = BTreeMap::<&str, usize>::new();
-    for ((destination, _), events) in &totals {
-        *sizes.entry(destination).or_default() += usize::try_from(*events).unwrap_or_default();
-    }
-    let mut keys = BTreeSet::new();
-    for (destination, owner) in totals.keys() {
-        if owner == SYSTEM {
-            // A key has at least one event. The margin is for the keys that are new since the totals were read.
-            let waiting = store
-                .due(destination, sizes[destination.as_str()] + KEYS_PAGE)
-                .await?;
-            let own = waiting.iter().filter(|(_, key)| key.starts_with(&prefix));
-            keys.extend(own.map(|(_, key)| BacklogId::new(key, destination)));
-        }
-    }
+    let mut keys = BTreeSet::from_iter(waiting_keys(store, SYSTEM).await?);
+    keys.retain(|id| id.key.starts_with(&prefix));
     let mut cursor = Some(BacklogId::new(&prefix, ""));
     while let Some(after) = cursor {
         let mut page = store.parked(&after, KEYS_PAGE).await?;

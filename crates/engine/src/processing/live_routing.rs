@@ -19,6 +19,7 @@ use tokio::sync::Notify;
 
 use super::queue_switches::QueueSwitches;
 use crate::pending_reload::PendingReload;
+use crate::routing::erased_accounts::ErasedAccounts;
 use crate::routing::moves::QueueMoves;
 use crate::routing::tenant::{TenantMode, held_backlog, is_held};
 use crate::routing::{ActiveDestination, Routing};
@@ -47,6 +48,8 @@ pub struct LiveRouting<D> {
     pub(super) reloaded: Notify,
     /// Set if the management API defines tenants.
     pub refresh: OnceLock<TenantRefresh>,
+    /// The accounts of deleted tenants.
+    pub erased_accounts: ErasedAccounts,
     /// The tenants that have been moved to another queue.
     pub moves: QueueMoves,
     /// The times of those moves, including any that the control store has lost.
@@ -62,6 +65,7 @@ impl<D> LiveRouting<D> {
             current: ArcSwap::from_pointee(routing),
             reloaded: Notify::new(),
             refresh: OnceLock::new(),
+            erased_accounts: ErasedAccounts::default(),
             moves: QueueMoves::default(),
             switches: QueueSwitches::default(),
             pending_reload: OnceLock::new(),
@@ -96,6 +100,9 @@ impl<D: Deliver> LiveRouting<D> {
         let Some(refresh) = self.refresh.get() else {
             return Some(TenantMode::Deliver);
         };
+        if self.erased_accounts.contains(event) {
+            return Some(TenantMode::Discard);
+        }
         let (tenant, source) = source_of(event);
         let version = tenant_version(&event.message);
         let is_doubtful = version.is_some_and(|version| {

@@ -126,10 +126,9 @@ async fn purge(
                     deleted_at,
                     accounts,
                 } = &*deletion.former;
-                for (source, accounts) in accounts {
-                    worker.purge_accounts(source, accounts, *deleted_at).await?;
-                }
-                worker.purge_tenant(tenant).await?
+                worker.erased_accounts().add(accounts, *deleted_at);
+                let sources: Vec<_> = accounts.keys().map(String::as_str).collect();
+                worker.purge_tenant(tenant, &sources).await?
             }
             // If there are workers, one of them finishes the job.
             None => {

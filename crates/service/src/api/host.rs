@@ -363,6 +363,7 @@ impl Host for TenantHost {
             version,
             history_retention,
             queue,
+            former,
         }: TenantChange,
     ) {
         let plugins = self.plugins();
@@ -381,6 +382,9 @@ impl Host for TenantHost {
             {
                 tenant.kept = kept;
             }
+            worker
+                .erased_accounts()
+                .add(&former.accounts, former.deleted_at);
             worker.queue_moves().assign(&config.name, queue.as_ref());
             let mode = state.map(|state| match state {
                 TenantState::Active => TenantMode::Deliver,

@@ -11,9 +11,9 @@ use hookgate_delivery::parking::command::RelatedStores;
 use hookgate_delivery::parking::erasure::drop_command;
 use hookgate_engine::notify::erasure::erase_notifications;
 use hookgate_engine::processing::live_routing::TenantRefresh;
+use hookgate_engine::routing::erased_accounts::ErasedAccounts;
 use hookgate_engine::routing::moves::QueueMoves;
 use hookgate_engine::routing::tenant::{TenantMode, TenantRouting};
-use hookgate_message::Received;
 
 use crate::assembly::instance::WorkerInstance;
 use crate::config::tenant::{KeptParts, TenantPlan};
@@ -69,6 +69,11 @@ impl WorkerInstance {
         &self.work.routing.moves
     }
 
+    /// Returns the accounts of deleted tenants.
+    pub fn erased_accounts(&self) -> &ErasedAccounts {
+        &self.work.routing.erased_accounts
+    }
+
     /// Forgets a tenant. Its events wait until the API or the file defines it again.
     pub fn remove_tenant(&self, name: &str) {
         let _changing = self.lock_routing();
@@ -76,8 +81,13 @@ impl WorkerInstance {
     }
 
     /// Drops a deleted tenant's parked events, and ends the pauses of its destinations. Returns whether the parking store
-    /// had no events of the tenant left, and then erases its other traces. Its backlogs drain by themselves.
-    pub async fn purge_tenant(&self, name: &str) -> Result<bool, ParkingError> {
+    /// had no events of the tenant left, and then erases its other traces, and the events of its accounts at
+    /// `shared_sources`. Its backlogs drain by themselves.
+    pub async fn purge_tenant(
+        &self,
+        name: &str,
+        shared_sources: &[&str],
+    ) -> Result<bool, ParkingError> {
         let parking = &*self.work.parking;
         let now = wall_ms();
         let store = parking.backlog_store();
@@ -97,29 +107,24 @@ impl WorkerInstance {
         let related = self.kept_bodies();
         let is_empty = !command.run_recorded(parking, &related, now).await?.changed && is_drained;
         if is_empty {
+            for source in shared_sources {
+                self.purge_accounts(source).await?;
+            }
             erase_notifications(parking.backlog_store(), name).await?;
             store.erase_traces(name).await?;
         }
         Ok(is_empty)
     }
 
-    /// Drops the parked events of these accounts that the shared source `OWNER/SOURCE` received before the time `until`.
-    pub async fn purge_accounts(
-        &self,
-        source: &str,
-        accounts: &BTreeSet<String>,
-        until: u64,
-    ) -> Result<(), ParkingError> {
-        let mut command = drop_command("");
+    /// Drops the events that the shared source `OWNER/SOURCE` has stored for the accounts of deleted tenants.
+    async fn purge_accounts(&self, source: &str) -> Result<(), ParkingError> {
+        let owner = source.split('/').next().unwrap_or_default();
+        let mut command = drop_command(owner);
         command.which.source = Some(source.to_owned());
-        let is_selected = |event: &Event| {
-            Received::read_unresolved(&event.message).is_ok_and(|event| {
-                event.context.received_at < until
-                    && event.account().is_some_and(|id| accounts.contains(id))
-            })
-        };
+        let is_selected = |event: &Event| self.erased_accounts().contains(event);
         let parking = &*self.work.parking;
-        Box::pin(command.drop_leading(parking, &self.kept_bodies(), is_selected, wall_ms())).await
+        let related = self.kept_bodies();
+        Box::pin(command.drop_selected(parking, &related, owner, is_selected, wall_ms())).await
     }
 
     fn kept_bodies(&self) -> RelatedStores {

@@ -7,9 +7,9 @@ use std::time::Duration;
 use async_trait::async_trait;
 
 use super::record::{BacklogEntry, BacklogId, KeyRecord, PlacedEntry};
-use crate::parking::ParkingError;
 use crate::parking::backlog::usage::UsageByTenant;
 use crate::parking::store::ParkedStore;
+use crate::parking::{KEYS_PAGE, ParkingError};
 
 /// The backlog of a built-in parking store. It has no public methods.
 #[derive(Clone)]
@@ -208,6 +208,30 @@ pub trait BacklogStore: ParkedStore {
             None => self.remove_setting(&name).await,
         }
     }
+}
+
+/// Returns a tenant's waiting keys, and any others that are digests, which do not name their tenant.
+pub async fn waiting_keys(
+    store: &dyn BacklogStore,
+    tenant: &str,
+) -> Result<Vec<BacklogId>, ParkingError> {
+    let prefix = format!("{tenant}.");
+    let totals = store.overview().await?.totals;
+    let mut sizes = BTreeMap::<&str, usize>::new();
+    for ((destination, _), events) in &totals {
+        *sizes.entry(destination).or_default() += usize::try_from(*events).unwrap_or_default();
+    }
+    let mut keys = Vec::new();
+    for (destination, _) in totals.keys().filter(|(_, owner)| owner == tenant) {
+        // A key has at least one event. The margin is for the keys that are new since the totals were read.
+        let limit = sizes[destination.as_str()] + KEYS_PAGE;
+        for (_, key) in store.due(destination, limit).await? {
+            if key.starts_with(&prefix) || key.starts_with('~') {
+                keys.push(BacklogId::new(&key, destination));
+            }
+        }
+    }
+    Ok(keys)
 }
 
 /// Returns the name of the setting that holds a rate report.

@@ -161,3 +161,86 @@ async fn a_deletion_drops_the_accounts_parked_events_at_the_owner_and_no_later_o
         .collect();
     assert_eq!(left, [("e", 1), ("d", 1)]);
 }
+
+/// The setting of a source that gives all accounts' events the same ordering key.
+const ONE_KEY: &str = "ordering = 'source'\n";
+
+/// Sends `a` to `d` for the accounts 2, 1, 2 and 1, and returns once all are in the backlog or parked.
+async fn send_for_two_accounts(gateway: &Gateway) {
+    for (account, id) in [(2, "a"), (1, "b"), (2, "c"), (1, "d")] {
+        gateway.assert_status(&event(account, id), 202).await;
+    }
+    gateway.until_dequeued().await;
+}
+
+async fn delete_account_1(client: Client) {
+    client.create_with_account("acme", 1).await;
+    client.expect("DELETE tenants/acme", json!({}), 202).await;
+    until("the deletion ends", async || {
+        client.get("tenants/acme").await["state"] == "deleted"
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_deletion_drops_the_accounts_events_from_the_owners_backlog() {
+    let application = Application::start().await;
+    let route = global(&application);
+    let site = site_with(&format!("{route}{OWNER}{ONE_KEY}"));
+    let gateway = site.serve().await;
+    let client = Client::for_gateway(&gateway);
+    let destination = |action| format!("POST destinations/archive/{action}");
+    client.expect(&destination("pause"), json!({}), 200).await;
+    until("the worker has read the pause", async || {
+        gateway.page("/destinations").await.contains("paused")
+    })
+    .await;
+    send_for_two_accounts(&gateway).await;
+    delete_account_1(client).await;
+    until("two events are left in the backlog", async || {
+        client.get("destinations/archive/status").await["backlog_events"] == 2
+    })
+    .await;
+
+    gateway.assert_status(&event(1, "e"), 202).await;
+    client.expect(&destination("resume"), json!({}), 200).await;
+    application.mock.until_calls(3).await;
+    assert_eq!(
+        received(&application),
+        ["a", "c", "e"].map(|id| format!("/platform/github {id}"))
+    );
+}
+
+#[tokio::test]
+async fn a_deletion_drops_the_accounts_events_that_are_parked_behind_another_accounts() {
+    let site = site_with(&format!("{OWNER}{ONE_KEY}"));
+    let gateway = site.serve().await;
+    send_for_two_accounts(&gateway).await;
+    delete_account_1(Client::for_gateway(&gateway)).await;
+    let report = site.json("parked list").await;
+    let key = &report["keys"][0];
+    assert_eq!(
+        (&key["events"], &key["state"]),
+        (&json!(2), &json!("parked"))
+    );
+    assert!(key["first"].as_str().unwrap().starts_with('a'), "{key}");
+}
+
+#[tokio::test]
+async fn the_queued_events_of_a_deleted_tenants_accounts_are_not_delivered() {
+    let application = Application::start().await;
+    let route = global(&application);
+    let site = site_with(&format!("{route}{OWNER}{ONE_KEY}"));
+    let gateway = Gateway::launch(site.command("serve --role gateway"), site.path()).await;
+    for (account, id) in [(1, "a"), (2, "b")] {
+        gateway.assert_status(&event(account, id), 202).await;
+    }
+    let client = Client::for_gateway(&gateway);
+    client.create_with_account("acme", 1).await;
+    client.expect("DELETE tenants/acme", json!({}), 202).await;
+    gateway.stop().await;
+
+    let _gateway = site.serve().await;
+    application.mock.until_calls(1).await;
+    assert_eq!(received(&application), ["/platform/github b"]);
+}
