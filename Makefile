@@ -18,7 +18,7 @@ BINDINGS := --locked --manifest-path scripts/bindings/Cargo.toml --target-dir $(
 LOGS := --locked --manifest-path tests/bench/logs/Cargo.toml --target-dir $(TARGET)/bench/logs
 
 .PHONY: help setup backends build plugins bindings languages demo demo-fleet console story shop docs test-programs test test-backends \
-	test-console test-freshness test-scripts install-check chaos model fuzz bench bench-compare bench-logs \
+	test-console test-freshness test-scripts install-check chaos model fuzz bench bench-compare bench-stages bench-logs \
 	lint lint-docs lint-bindings lint-workflows lint-logs deny semver \
 	infra-check infra-plans infra-docs infra-image infra-helm infra-e2e package package-check package-machine clean clean-cache
 
@@ -160,8 +160,18 @@ bench: backends plugins ## Measure throughput, latency and tenant isolation (pri
 	cargo bench $(CARGO_FLAGS) --profile $(BENCH_PROFILE) -p hookgate-freshness --bench cost
 	@unshare --map-root-user --mount $(OPTIMIZED)/ladder noisy-tenant $(OPTIMIZED)/hookgate 120
 
-bench-compare: setup ## Compare the speed of the working tree with a commit: REV=main ROUNDS=5 (two release builds)
+# perf needs frame pointers. Both targets set them, so that they share one build.
+bench-compare bench-stages: export CARGO_BUILD_RUSTFLAGS = -C force-frame-pointers=yes
+
+bench-compare: setup ## Compare the speed of the working tree with a commit: REV=main ROUNDS=5 (two optimized builds)
 	@tests/bench/compare.sh "$(REV)" $(ROUNDS)
+
+bench-stages: setup ## Divide the CPU time per event into stages, and leave perf's samples in target/bench
+	@. scripts/install.sh && { command -v perf >/dev/null || apt_install "which samples the call stacks" linux-perf; }
+	cargo build $(CARGO_FLAGS) --profile profiling -p hookgate -p hookgate-bench --bin hookgate --bin ladder
+	@mkdir -p $(TARGET)/bench
+	$(TARGET)/profiling/ladder stages $(TARGET)/profiling/hookgate $(TARGET)/bench/saturated.data
+	$(TARGET)/profiling/ladder stages $(TARGET)/profiling/hookgate $(TARGET)/bench/paced.data paced
 
 bench-logs: setup ## Compare the embedded database's log with fjall, raft-engine and okaywal (release build)
 	cargo run --release $(LOGS)

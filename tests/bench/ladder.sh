@@ -31,7 +31,7 @@ cd "$(dirname "$0")/../.."
 
 rounds=${ROUNDS:-3} each=${SECONDS_EACH:-4} connections=${CONNECTIONS:-32} body=${BODY:-2048}
 rungs=${RUNGS:-1 2 3 4 5 6 6d 6d-5 7 7-5 7-15 7q-5} open=${OPEN:-128}
-target=${CARGO_TARGET_DIR:-target}
+target=$(realpath "${CARGO_TARGET_DIR:-target}")
 programs=$target/${BENCH_PROFILE:-dist}
 secret="a secret for the ladder only"
 
@@ -71,7 +71,7 @@ drain_delay = "0s"
 [admin]
 listen = "127.0.0.1:0"
 [plugins]
-directory = "$PWD/$target/plugins"
+directory = "$target/plugins"
 cache = "$work/cache"
 [store]
 kind = "$1"
@@ -128,6 +128,8 @@ for ((round = 1; round <= rounds; round++)); do
         awk -v rung="$rung" -v clients="$clients" -v cpu=$(($(cpu) - before)) -v each="$each" '/^RESULT/ {
             print rung, $2, $3, $4, $5, clients, cpu * 1e4 / ($2 * each) }' "$work/said" >>"$work/results"
         stop
+        failed=$(awk '/^RESULT/ { print $5 }' "$work/said")
+        [ "$failed" = 0 ] || fail "rung $rung: ${failed:-all} requests failed"
         echo "bench: round $round of $rounds, rung $rung: $(tail -n1 "$work/results" | cut -d' ' -f2) a second" >&2
     done
 done
@@ -173,6 +175,8 @@ for ((round = 1; round <= rounds; round++)); do
             "$ladder" load "${address#http://}" "$rate" "$each" "$open" "$LADDER_SIGNED" |
                 awk -v above=$above -v rung=$rung -v rate="$rate" '/^RESULT/ { print above, rung, rate, $2, $3, $4, $5, $6 }' >>"$work/open"
             stop
+            failed=$(tail -n1 "$work/open" | cut -d' ' -f8)
+            [ "$failed" = 0 ] || fail "rung $rung at $rate a second: $failed requests failed"
             echo "bench: round $round of $rounds, rung $rung at $rate a second: p99 $(tail -n1 "$work/open" | cut -d' ' -f6) ms" >&2
         done
     done

@@ -14,7 +14,7 @@ set -euo pipefail
 cd "$(dirname "$0")/../.."
 
 rounds=${ROUNDS:-3} each=${SECONDS_EACH:-8} rate=${RATE:-200} store=${STORE:-memory} queue=${QUEUE:-memory}
-target=${CARGO_TARGET_DIR:-target}
+target=$(realpath "${CARGO_TARGET_DIR:-target}")
 programs=$target/${BENCH_PROFILE:-dist}
 ladder="$programs/ladder"
 work=$(mktemp -d)
@@ -30,7 +30,7 @@ ready() { # FILE PID: waits for the "ready: " line and prints the rest of it
 export LADDER_SECRET="a secret for the ladder only" LADDER_HEX=00112233445566778899aabbccddeeff
 "$ladder" sign 2048 $((rate * 20 * (each + 1))) >"$work/signed"
 mkdir "$work/plugins"
-ln -s "$PWD/$target/plugins/"{github,aws-sns}.wasm "$work/plugins"
+ln -s "$target/plugins/"{github,aws-sns}.wasm "$work/plugins"
 "$ladder" endless-plugin "$work/plugins/endless.wasm"
 "$ladder" silent >"$work/silent" &
 silent=$!

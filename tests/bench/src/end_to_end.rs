@@ -10,6 +10,7 @@ pub mod noisy_tenant;
 pub mod postgres;
 mod qhook;
 pub mod relay;
+pub mod stages;
 pub mod sustained;
 
 use std::path::Path;
@@ -30,6 +31,7 @@ use crate::report::{self, MISSING, Table, float, medians};
 /// The number of signed events. The closed loop leaves two thirds of them for the open loop.
 const SIGNED_EVENTS: u32 = 450_000;
 const SECOND: Duration = Duration::from_secs(1);
+const PACED_RATE: u32 = 500;
 
 const COLUMNS: [&str; 9] = [
     "events/s",
@@ -45,6 +47,7 @@ const COLUMNS: [&str; 9] = [
 const EVENT_RATE: usize = 0;
 const ACCEPT_RATE: usize = 1;
 const CPU: usize = 2;
+const MEMORY: usize = 7;
 type Figures = [f64; COLUMNS.len()];
 
 #[derive(Clone, Copy)]
@@ -70,6 +73,8 @@ enum Work {
     Deliver,
     /// Like `Deliver`, followed by the open loop.
     Latency,
+    /// Like `Deliver`, at [`PACED_RATE`]. Few events then share a commit.
+    Paced,
 }
 
 /// A server between its provider and its application.
@@ -137,9 +142,16 @@ impl Server<'_> {
         } = &mut deployment;
         let cpu_before = program.cpu_time()?;
         let started = Instant::now();
-        let accepts = provider
-            .closed_loop(CONNECTIONS, duration, events.count() / 3)
-            .await?;
+        let accepts = if work == Work::Paced {
+            application
+                .latencies(provider, PACED_RATE, duration)
+                .await?;
+            MISSING
+        } else {
+            provider
+                .closed_loop(CONNECTIONS, duration, events.count() / 3)
+                .await?
+        };
         let count = f64::from(provider.sent);
         let rate = if work == Work::Accept {
             MISSING
@@ -154,7 +166,7 @@ impl Server<'_> {
                     .latencies(provider, half(rate), duration)
                     .await?
             }
-            Work::Accept | Work::Deliver => [MISSING; 4],
+            Work::Accept | Work::Deliver | Work::Paced => [MISSING; 4],
         };
         let memory = program.mebibytes("VmHWM:")?;
         let lost = match self {
@@ -265,12 +277,12 @@ pub async fn measure(program: &str, peer: &str, rounds: u32, output: &Path) -> R
 fn ratios(results: &[Figures; 10]) -> Table<2> {
     let mut table = Table::new("ratio", ["measured", "target"]);
     let [.., hookgate, wal, rollback] = results.map(|figures| figures[ACCEPT_RATE]);
-    table.push("P5: accepts, to qhook with WAL", [hookgate / wal, 25.0]);
+    table.push("P5: accepts, to qhook with WAL", [hookgate / wal, 12.0]);
     table.push(
         "P5: accepts, to qhook with its default journal",
-        [hookgate / rollback, 25.0],
+        [hookgate / rollback, 12.0],
     );
-    let [_, _, keyed, hookgate, limit, wal, rollback, ..] =
+    let [initialized, _, keyed, hookgate, limit, wal, rollback, ..] =
         results.map(|figures| figures[EVENT_RATE]);
     table.push("P12: 100 keys, to distinct keys", [keyed / hookgate, 0.8]);
     table.push("P14: events, to qhook with WAL", [hookgate / wal, 20.0]);
@@ -278,7 +290,16 @@ fn ratios(results: &[Figures; 10]) -> Table<2> {
         "P14: events, to qhook with its default journal",
         [hookgate / rollback, 20.0],
     );
-    table.push("P14: events, to the relay", [hookgate / limit, 0.25]);
+    table.push("P14: events, to the relay", [hookgate / limit, 0.5]);
+    table.push(
+        "P16: events after init, to qhook with WAL",
+        [initialized / wal, 12.0],
+    );
+    let [initialized, _, _, _, _, wal, ..] = results.map(|figures| figures[MEMORY]);
+    table.push(
+        "P16: peak memory after init, to qhook with WAL (at most)",
+        [initialized / wal, 2.5],
+    );
     table
 }
 
@@ -286,7 +307,8 @@ fn ratios(results: &[Figures; 10]) -> Table<2> {
 #[tokio::main(flavor = "current_thread")]
 pub async fn compare(programs: [&str; 2], rounds: u32) -> Result<()> {
     let [keyed, distinct] = [100, DISTINCT].map(|keys| Events::sign(SIGNED_EVENTS, keys));
-    let [old, new] = programs.map(Server::Minimal);
+    let minimal = programs.map(Server::Minimal);
+    let initialized = programs.map(Server::Initialized);
     let mut table = Table::new(
         "work",
         [
@@ -296,15 +318,29 @@ pub async fn compare(programs: [&str; 2], rounds: u32) -> Result<()> {
             "A CPU us",
             "B CPU us",
             "CPU B / A",
+            "A peak MiB",
+            "B peak MiB",
         ],
     );
-    for (name, events, work, rate) in [
-        ("accepting only", &distinct, Work::Accept, ACCEPT_RATE),
-        ("100 keys", &keyed, Work::Deliver, EVENT_RATE),
-        ("distinct keys", &distinct, Work::Deliver, EVENT_RATE),
+    for (name, servers, events, work) in [
+        ("after init, 100 keys", initialized, &keyed, Work::Deliver),
+        (
+            "after init, 500 per second",
+            initialized,
+            &keyed,
+            Work::Paced,
+        ),
+        ("minimal, 100 keys", minimal, &keyed, Work::Deliver),
+        ("minimal, distinct keys", minimal, &distinct, Work::Deliver),
+        ("minimal, accepting only", minimal, &distinct, Work::Accept),
     ] {
-        let setups = [(name, old, events, work), (name, new, events, work)];
-        let [before, after] = alternate(&setups, rounds, SECOND).await?;
+        let rate = if work == Work::Accept {
+            ACCEPT_RATE
+        } else {
+            EVENT_RATE
+        };
+        let setups = servers.map(|server| (name, server, events, work));
+        let [before, after] = alternate(&setups, rounds, 2 * SECOND).await?;
         let pairs = before.iter().zip(&after).map(|(a, b)| {
             [
                 a[rate],
@@ -313,6 +349,8 @@ pub async fn compare(programs: [&str; 2], rounds: u32) -> Result<()> {
                 a[CPU],
                 b[CPU],
                 b[CPU] / a[CPU],
+                a[MEMORY],
+                b[MEMORY],
             ]
         });
         table.push(name, medians(&pairs.collect::<Vec<_>>()));

@@ -7,6 +7,7 @@
 //! |---|---|
 //! | `end-to-end`, `relay` | measure the path from provider to application beside qhook and a plain relay (see [`end_to_end`]) |
 //! | `compare` | compares two builds on that work |
+//! | `stages` | divides its CPU time into stages (see [`end_to_end::stages`]) |
 //! | `sustained` | looks for pauses and growth under a long load |
 //! | `postgres-queue`, `postgres-depth` | measure the claims and the queue in PostgreSQL, and a receive from a deep queue |
 //! | `endless-template` | measures the delay that one tenant's looping template causes for others |
@@ -90,7 +91,8 @@ use ring::hmac;
 static ALLOCATOR: MiMalloc = MiMalloc;
 
 const USAGE: &str = "ladder end-to-end HOOKGATE QHOOK ROUNDS OUTPUT.json, ladder relay ADDRESS, \
-    ladder compare HOOKGATE HOOKGATE [ROUNDS], ladder sustained HOOKGATE SECONDS [postgres], ladder endless-template HOOKGATE, \
+    ladder compare HOOKGATE HOOKGATE [ROUNDS], ladder stages HOOKGATE OUTPUT.data [paced], \
+    ladder sustained HOOKGATE SECONDS [postgres], ladder endless-template HOOKGATE, \
     ladder postgres-queue HOOKGATE QHOOK ROUNDS, ladder postgres-depth MESSAGES, \
     ladder noisy-tenant HOOKGATE SECONDS, ladder accounts HOOKGATE ROUNDS, \
     ladder idle HOOKGATE, ladder connections HOOKGATE COUNT, ladder tenants HOOKGATE COUNT [all-metrics], \
@@ -157,6 +159,9 @@ fn measure(arguments: &[&str]) -> queue::Result<()> {
         ["relay", application] => end_to_end::relay::serve(application.parse()?),
         ["compare", old, new] => end_to_end::compare([old, new], 3),
         ["compare", old, new, rounds] => end_to_end::compare([old, new], number(rounds)),
+        ["stages", gateway, output, ref pace @ ..] if matches!(pace, [] | ["paced"]) => {
+            end_to_end::stages::measure(gateway, output, !pace.is_empty())
+        }
         ["sustained", gateway, seconds, ref store @ ..] if matches!(store, [] | ["postgres"]) => {
             end_to_end::sustained::measure(gateway, number(seconds), !store.is_empty())
         }
