@@ -4,19 +4,22 @@
 //! A receive is as durable as a delete. A message's visibility timeout and receipt handle survive a restart, so that a
 //! second consumer does not receive a message that is still in flight.
 
+pub(super) mod waiting;
+
 use std::sync::atomic::{AtomicU32, AtomicU64};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use hookgate_backend::delivery::Message;
 use hookgate_backend::queue::consume::{
     Consume, HandleError, LimitsFrom, MoveTask, QueueId, QueuePolicy, QueueState, ReceiptHandle,
     ReceiveRequest, ReceivedMessage,
 };
-use hookgate_backend::queue::{LimitsStatus, QueueDepth, QueueError, TenantId};
+use hookgate_backend::queue::{LimitsStatus, QueueDepth, QueueError, StoredMessage, TenantId};
 use hookgate_backend::store::StoreError;
 use hookgate_process::clock::{SharedClock, millis};
-use tokio::sync::Notify;
-use tokio::time::{Instant, sleep_until};
+use tokio::time::Instant;
+use waiting::WaitingReceives;
 
 use super::batch::WriteBatch;
 use super::index::{MessageIndex, MessageState, ReceiveSelection, StoredQueues};
@@ -34,17 +37,48 @@ pub(super) const MAX_PER_TRANSACTION: usize = 2_000;
 /// The maximum time for which a delete can be repeated with the same handle. This is far longer than an SDK retries.
 const RECEIPT_RETENTION: Duration = Duration::from_mins(5);
 
+/// The parts of a [`ReceiveRequest`] that select messages.
+pub(super) struct ReceiveOperation {
+    queue: QueueId,
+    max: usize,
+    capacity: Option<usize>,
+    skipped: Vec<TenantId>,
+    hide_ms: u64,
+    attempt: Option<String>,
+}
+
+impl ReceiveOperation {
+    fn new(queue: QueueId, request: &ReceiveRequest) -> Self {
+        Self {
+            queue,
+            max: request.max,
+            capacity: request.capacity,
+            skipped: request.skipped.clone(),
+            hide_ms: millis(request.visibility),
+            attempt: request.attempt.clone(),
+        }
+    }
+
+    /// See [`MessageIndex::is_ready`].
+    fn is_ready(&self, index: &mut MessageIndex, now: u64) -> (bool, Option<u64>) {
+        index.is_ready(self.queue, self.attempt.as_deref(), &self.skipped, now)
+    }
+}
+
+/// A message that a receive has selected.
+pub(super) struct SelectedMessage {
+    sequence: u64,
+    state: MessageState,
+    /// Set if the message need not be read from its segment.
+    message: Option<Message>,
+}
+
 /// A consumer operation for the writer thread.
 pub(super) enum ConsumeOperation {
-    Receive {
-        queue: QueueId,
-        max: usize,
-        capacity: Option<usize>,
-        skipped: Vec<TenantId>,
-        hide_ms: u64,
-        attempt: Option<String>,
-    },
+    Receive(ReceiveOperation),
     Delete(Vec<ReceiptHandle>),
+    /// Deletes a message without storing its receipt.
+    DeleteOnce(ReceiptHandle),
     Hide(Vec<(ReceiptHandle, u64)>),
     /// Deletes the queue's messages whose sequence number is below the given one.
     Purge(QueueId, u64),
@@ -63,7 +97,7 @@ impl ConsumeOperation {
 
 /// The result of a consumer operation, which is returned only after the commit.
 pub(super) enum ConsumeResult {
-    Received(Vec<(u64, MessageState)>),
+    Received(Vec<SelectedMessage>),
     Each(Vec<Result<(), HandleError>>),
     Removed(usize),
 }
@@ -71,8 +105,8 @@ pub(super) enum ConsumeResult {
 /// The queue state that is shared between the writer thread and waiting consumers.
 pub(super) struct SharedQueues {
     index: Mutex<MessageIndex>,
-    /// Notified after each commit.
-    pub(super) changed: Notify,
+    /// Locked after `index`.
+    waiting: Mutex<WaitingReceives>,
     pub(super) policy: QueuePolicy,
     /// The number of checkpoints, merges and relocations that have failed.
     pub(super) maintenance_failures: AtomicU64,
@@ -86,7 +120,7 @@ impl SharedQueues {
     pub(super) fn new(policy: QueuePolicy) -> Self {
         Self {
             index: Mutex::new(MessageIndex::new(policy.clone())),
-            changed: Notify::new(),
+            waiting: Mutex::default(),
             policy,
             maintenance_failures: AtomicU64::new(0),
             stored_bytes: AtomicU64::new(0),
@@ -96,6 +130,10 @@ impl SharedQueues {
 
     pub(super) fn index(&self) -> MutexGuard<'_, MessageIndex> {
         self.index.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn waiting(&self) -> MutexGuard<'_, WaitingReceives> {
+        self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Rebuilds the message index, which is locked only for the final swap. Puts the limits into effect in `counters` if
@@ -122,14 +160,14 @@ impl WriteBatch<'_, '_> {
         operation: &ConsumeOperation,
     ) -> Result<ConsumeResult, RecordError> {
         match operation {
-            ConsumeOperation::Receive {
+            ConsumeOperation::Receive(ReceiveOperation {
                 queue,
                 max,
                 capacity,
                 skipped,
                 hide_ms,
                 attempt,
-            } => {
+            }) => {
                 if self.index.limits() == LimitsStatus::Pending {
                     self.log.counters.limited_from = Some(self.log.counters.next);
                     self.index.begin_limits(self.log.counters.next);
@@ -160,11 +198,21 @@ impl WriteBatch<'_, '_> {
                     );
                     self.move_to(QueueId::Dead, sequence, entry)?;
                 }
-                Ok(ConsumeResult::Received(selected))
+                let selected = selected
+                    .into_iter()
+                    .map(|(sequence, state)| SelectedMessage {
+                        sequence,
+                        state,
+                        message: None,
+                    });
+                Ok(ConsumeResult::Received(selected.collect()))
             }
             ConsumeOperation::Delete(handles) => {
-                let each = handles.iter().map(|handle| self.delete(*handle));
+                let each = handles.iter().map(|handle| self.delete(*handle, true));
                 each.collect::<Result<_, _>>().map(ConsumeResult::Each)
+            }
+            ConsumeOperation::DeleteOnce(handle) => {
+                Ok(ConsumeResult::Each(vec![self.delete(*handle, false)?]))
             }
             ConsumeOperation::Hide(handles) => {
                 let each = handles.iter().map(|(handle, ms)| self.hide(*handle, *ms));
@@ -196,7 +244,11 @@ impl WriteBatch<'_, '_> {
         }
     }
 
-    fn delete(&mut self, handle: ReceiptHandle) -> Result<Result<(), HandleError>, RecordError> {
+    fn delete(
+        &mut self,
+        handle: ReceiptHandle,
+        keeps_receipt: bool,
+    ) -> Result<Result<(), HandleError>, RecordError> {
         if handle.sequence >= self.log.counters.next {
             return Ok(Err(HandleError::Unknown));
         }
@@ -220,8 +272,12 @@ impl WriteBatch<'_, '_> {
                     _ => Err(HandleError::Expired),
                 }
             }
-            Ok(Some(state)) => {
+            Ok(Some(state)) if keeps_receipt => {
                 self.remove_with_receipt(handle.sequence, &state);
+                Ok(())
+            }
+            Ok(Some(_)) => {
+                self.log.append(LogEntry::Removed(handle.sequence));
                 Ok(())
             }
         })
@@ -310,12 +366,26 @@ impl Embedded {
     async fn read(
         &self,
         queue: QueueId,
-        selected: Vec<(u64, MessageState)>,
+        selected: Vec<SelectedMessage>,
     ) -> Result<Vec<ReceivedMessage>, QueueError> {
         let database = self.database().await.map_err(to_queue_error)?;
         let mut received = Vec::with_capacity(selected.len());
-        for (sequence, state) in selected {
-            let stored = self.read_message(&database, sequence, &state)?;
+        for SelectedMessage {
+            sequence,
+            state,
+            message,
+        } in selected
+        {
+            let stored = match message {
+                Some(message) => Some(StoredMessage {
+                    sequence,
+                    sent_at: state.entry.sent_at,
+                    receives: state.receive.receives,
+                    visible_at: state.receive.hidden_until,
+                    message,
+                }),
+                None => self.read_message(&database, sequence, &state)?,
+            };
             received.extend(stored.map(|stored| ReceivedMessage {
                 handle: ReceiptHandle {
                     queue,
@@ -328,6 +398,17 @@ impl Embedded {
             }));
         }
         Ok(received)
+    }
+
+    /// Like [`Consume::delete`], for a caller in this process. It cannot miss the result of a commit, so no receipt is stored
+    /// for a repeat.
+    pub async fn delete_once(
+        &self,
+        handle: ReceiptHandle,
+    ) -> Result<Vec<Result<(), HandleError>>, QueueError> {
+        self.consume(ConsumeOperation::DeleteOnce(handle))
+            .await
+            .map(per_handle_results)
     }
 
     /// Returns the queue depth to compare with the backpressure water marks, or `None` while the marks are not in
@@ -389,40 +470,15 @@ impl Consume for Embedded {
     ) -> Result<Vec<ReceivedMessage>, QueueError> {
         let ends = Instant::now() + request.wait;
         loop {
-            let mut changed = std::pin::pin!(self.queues.changed.notified());
-            changed.as_mut().enable();
-            let (is_ready, is_first, next) = {
-                let mut index = self.queues.index();
-                let now = self.clock.wall_ms();
-                let (is_ready, next) =
-                    index.is_ready(queue, request.attempt.as_deref(), &request.skipped, now);
-                let next = next.map(|next| Duration::from_millis(next.saturating_sub(now).max(1)));
-                (is_ready, index.limits() == LimitsStatus::Pending, next)
-            };
-            if is_ready || is_first {
-                let result = self.consume(ConsumeOperation::Receive {
-                    queue,
-                    max: request.max,
-                    capacity: request.capacity,
-                    skipped: request.skipped.clone(),
-                    hide_ms: millis(request.visibility),
-                    attempt: request.attempt.clone(),
-                });
-                if let ConsumeResult::Received(selected) = result.await?
-                    && !selected.is_empty()
-                {
-                    return self.read(queue, selected).await;
-                }
+            let operation = ReceiveOperation::new(queue, request);
+            if let Some(ConsumeResult::Received(selected)) =
+                self.receive_or_wait(operation, request, ends).await?
+                && !selected.is_empty()
+            {
+                return self.read(queue, selected).await;
             }
-            // Also wake up when the next visibility timeout expires, because no commit signals that.
-            let wakes = next.map_or(ends, |next| ends.min(Instant::now() + next));
-            if Instant::now() >= ends {
+            if Instant::now() >= ends || request.stop.is_cancelled() {
                 return Ok(Vec::new());
-            }
-            tokio::select! {
-                () = changed => {}
-                () = sleep_until(wakes) => {}
-                () = request.stop.cancelled() => return Ok(Vec::new()),
             }
         }
     }

@@ -34,6 +34,10 @@ pub(super) use message::{IndexEntry, MessageState};
 /// The size of the dead letters after which a receive selects no more messages, because its commit must copy them.
 const MAX_MOVED: u64 = 4 << 20;
 
+/// The number of messages of one group that a consumer with a capacity gets at most. They wait for each other, and would occupy
+/// the capacity that other groups may soon need.
+const MAX_SHARE: usize = 10;
+
 /// The messages of both queues as they are read from the files, before they are indexed.
 #[derive(Default)]
 pub(super) struct StoredQueues {
@@ -218,7 +222,9 @@ impl MessageIndex {
                 dead: Vec::new(),
             };
         }
-        let share = capacity.map_or(max, |capacity| (capacity / line.group_count.max(1)).max(1));
+        let share = capacity.map_or(max, |capacity| {
+            (capacity / line.group_count.max(1)).clamp(1, MAX_SHARE)
+        });
         let mut picked = ReceiveSelection::default();
         let mut moved = 0;
         while let available @ 1.. = max - picked.messages.len()

@@ -96,8 +96,10 @@ pub struct Embedded {
 /// An operation for the writer thread, and the channel for its result.
 struct WriteRequest {
     operation: WriteOperation,
-    result: oneshot::Sender<Result<WriteResult, StoreError>>,
+    result: WriteResultSender,
 }
+
+type WriteResultSender = oneshot::Sender<Result<WriteResult, StoreError>>;
 
 /// An operation that the writer thread performs.
 enum WriteOperation {
@@ -117,6 +119,15 @@ enum WriteOperation {
 }
 
 impl WriteOperation {
+    /// Returns the message that this operation may add.
+    fn into_message(self) -> Option<Message> {
+        match self {
+            Self::Accept(accept) => Some(accept.message),
+            Self::Send(message, _) => Some(message),
+            _ => None,
+        }
+    }
+
     /// Returns about how much disk space this operation's new message needs, or 0 if it adds no message.
     fn disk_space(&self) -> u64 {
         /// A generous allowance for the attributes and the claim.

@@ -9,7 +9,6 @@ mod relocation;
 mod space;
 
 use std::io;
-use std::iter::repeat_with;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
@@ -23,6 +22,7 @@ use tokio::sync::mpsc::{self, error::TryRecvError};
 
 use super::batch::WriteBatch;
 use super::consume::SharedQueues;
+use super::consume::waiting::NewMessages;
 use super::error::DatabaseOpenError;
 use super::file::{DataDirectory, OpenDatabase};
 use super::processing::InFlightClaims;
@@ -30,7 +30,7 @@ use super::record::RecordError;
 use super::reserve::{DiskReserve, lacks_space};
 use super::sequence::SequenceFile;
 use super::storage::log::Log;
-use super::{SharedDatabase, WriteOperation, WriteRequest, WriteResult};
+use super::{SharedDatabase, WriteOperation, WriteRequest, WriteResult, WriteResultSender};
 use space::Maintenance;
 
 const LOG_TARGET: &str = "hookgate::embedded::writer";
@@ -76,6 +76,14 @@ struct ClosedState {
     cooldown: Option<Deadline>,
     /// True if the segment has reached the process's limit on the size of a file.
     needs_new_segment: bool,
+}
+
+/// The outcome of a commit.
+struct Committed {
+    /// The result of each request, with the sequence number of the first message that it has added.
+    results: Vec<(WriteResult, Option<u64>)>,
+    /// The waiting receives that have joined the commit.
+    receives: Vec<(WriteResultSender, WriteResult)>,
 }
 
 impl Writer {
@@ -195,27 +203,16 @@ impl Writer {
 
     fn serve(&mut self, batch: Vec<WriteRequest>, is_full: bool) {
         if let Err(reason) = self.ensure_open() {
-            return send_results(
-                batch,
-                repeat_with(|| Err(StoreError::Refused(reason.clone()))),
-            );
+            return send_errors(batch, || StoreError::Refused(reason.clone()));
         }
         match self.commit(&batch, is_full) {
-            Ok(results) => {
+            Ok(committed) => {
                 failpoint::here(failpoint::AFTER_COMMIT);
-                self.context.queues.changed.notify_waiters();
-                let results = results.into_iter().map(|done| match done {
-                    WriteResult::DiskFull => Err(StoreError::Refused("the disk is full".into())),
-                    done => Ok(done),
-                });
-                send_results(batch, results);
+                send_results(batch, committed);
             }
             Err(error) => {
                 self.close(&error, is_full);
-                send_results(
-                    batch,
-                    repeat_with(|| Err(StoreError::Ambiguous(error.to_string()))),
-                );
+                send_errors(batch, || StoreError::Ambiguous(error.to_string()));
             }
         }
     }
@@ -291,7 +288,7 @@ impl Writer {
         &mut self,
         requests: &[WriteRequest],
         is_full: bool,
-    ) -> Result<Vec<WriteResult>, RecordError> {
+    ) -> Result<Committed, RecordError> {
         failpoint::here(failpoint::BEFORE_COMMIT);
         self.log.begin()?;
         let context = &self.context;
@@ -307,13 +304,16 @@ impl Writer {
             window: context.window,
             accepted: Vec::new(),
         };
-        let results = requests
-            .iter()
-            .map(|request| batch.apply_operation(&request.operation));
-        let results = results.collect::<Result<_, _>>()?;
+        let mut results = Vec::with_capacity(requests.len());
+        for request in requests {
+            let next = batch.log.counters.next;
+            let result = batch.apply_operation(&request.operation)?;
+            results.push((result, (batch.log.counters.next > next).then_some(next)));
+        }
         if !self.swept.as_ref().is_some_and(Deadline::is_running) && !batch.sweep() {
             self.swept = Some(Deadline::start(&context.clock, SWEEP_AFTER));
         }
+        let receives = context.queues.waiting().serve(&mut batch)?;
         let accepted = batch.accepted;
         // A new message is saved together with the clock, so that its reading is never ahead of the saved one.
         if let Some(reading) = index.retention.take_unsaved(self.log.uncommitted() > 0) {
@@ -332,7 +332,7 @@ impl Writer {
         {
             tracing::warn!(target: LOG_TARGET, %error, "the last sequence number could not be written to the SEQUENCE file");
         }
-        Ok(results)
+        Ok(Committed { results, receives })
     }
 }
 
@@ -351,11 +351,28 @@ impl WriterContext {
 }
 
 /// Sends each request its result. If a caller has stopped waiting, its operation still took effect.
-fn send_results(
-    batch: Vec<WriteRequest>,
-    results: impl IntoIterator<Item = Result<WriteResult, StoreError>>,
-) {
-    for (request, result) in batch.into_iter().zip(results) {
-        let _ = request.result.send(result);
+fn send_results(batch: Vec<WriteRequest>, committed: Committed) {
+    let mut messages = NewMessages::default();
+    let send = |messages: &mut NewMessages, sender: WriteResultSender, mut result| {
+        messages.hand_over(&mut result);
+        let _ = sender.send(match result {
+            WriteResult::DiskFull => Err(StoreError::Refused("the disk is full".into())),
+            result => Ok(result),
+        });
+    };
+    for (request, (result, added)) in batch.into_iter().zip(committed.results) {
+        if let Some((sequence, message)) = added.zip(request.operation.into_message()) {
+            messages.push(sequence, message);
+        }
+        send(&mut messages, request.result, result);
+    }
+    for (sender, result) in committed.receives {
+        send(&mut messages, sender, result);
+    }
+}
+
+fn send_errors(batch: Vec<WriteRequest>, error: impl Fn() -> StoreError) {
+    for request in batch {
+        let _ = request.result.send(Err(error()));
     }
 }

@@ -502,3 +502,5 @@ async fn a_large_body_is_in_use_until_its_dead_letter_is_deleted() {
     delete(&embedded, &letter).await.unwrap();
     assert_eq!(scan.update(&embedded).unwrap(), Some([].into()));
 }
+
+mod waiting;

@@ -1,0 +1,123 @@
+//! Tests the receives that wait for a message, and join the commit that makes one available.
+
+use std::pin::Pin;
+
+use super::*;
+use crate::storage::faults::fail_syncs;
+
+type Receive<'a> = Pin<Box<dyn Future<Output = Result<Vec<ReceivedMessage>, QueueError>> + 'a>>;
+
+/// Opens a database that has had its first receive, which never waits.
+async fn opened(directory: &Path) -> Embedded {
+    let embedded = open(directory, &ManualClock::at(NOON));
+    receive(&embedded, QueueId::Events).await;
+    embedded
+}
+
+/// Starts a receive, which must wait.
+async fn waiting<'a>(embedded: &'a Embedded, request: &'a ReceiveRequest) -> Receive<'a> {
+    let mut receive: Receive<'a> = Box::pin(embedded.receive(QueueId::Events, request));
+    tokio::select! {
+        biased;
+        received = &mut receive => panic!("{received:?}"),
+        () = std::future::ready(()) => receive,
+    }
+}
+
+fn long_poll() -> ReceiveRequest {
+    receive_request(Duration::from_mins(10))
+}
+
+fn commits(embedded: &Embedded) -> u64 {
+    embedded.open_database().unwrap().end().counters.commit
+}
+
+#[tokio::test]
+async fn a_waiting_receive_shares_the_commit_of_the_send_and_is_durable() {
+    let directory = tempfile::tempdir().unwrap();
+    let embedded = opened(directory.path()).await;
+    let request = long_poll();
+    let receiving = waiting(&embedded, &request).await;
+    let before = commits(&embedded);
+    send(&embedded, "a", "g").await;
+    let mut received = receiving.await.unwrap();
+    assert_eq!(commits(&embedded), before + 1);
+    let ReceivedMessage { handle, stored, .. } = received.pop().unwrap();
+    drop(embedded);
+
+    let embedded = opened(directory.path()).await;
+    let listed = hookgate_backend::queue::Browse::list(&embedded, 0, 10).unwrap();
+    assert_eq!(listed, [stored]);
+    assert_eq!(listed[0].receives, 1);
+    assert_eq!(embedded.delete_once(handle).await.unwrap(), [Ok(())]);
+}
+
+#[tokio::test]
+async fn the_next_message_of_a_group_is_received_in_the_commit_that_deletes_its_predecessor() {
+    let directory = tempfile::tempdir().unwrap();
+    let embedded = opened(directory.path()).await;
+    send(&embedded, "a", "g").await;
+    let first = receive(&embedded, QueueId::Events).await;
+    let request = long_poll();
+    let receiving = waiting(&embedded, &request).await;
+    send(&embedded, "b", "g").await;
+    assert_eq!(embedded.state(QueueId::Events).depth.in_flight, 1);
+    let before = commits(&embedded);
+    embedded.delete_once(first[0].handle).await.unwrap();
+    assert_eq!(keys(&receiving.await.unwrap()), ["b"]);
+    assert_eq!(commits(&embedded), before + 1);
+}
+
+#[tokio::test]
+async fn a_dropped_receive_takes_nothing_and_a_stopped_one_returns_what_it_has_taken() {
+    let directory = tempfile::tempdir().unwrap();
+    let embedded = opened(directory.path()).await;
+    let [dropped, stopped] = [long_poll(), long_poll()];
+    let first = waiting(&embedded, &dropped).await;
+    let second = waiting(&embedded, &stopped).await;
+    drop(first);
+    send(&embedded, "a", "g").await;
+    stopped.stop.cancel();
+    assert_eq!(keys(&second.await.unwrap()), ["a"]);
+
+    let stopped = long_poll();
+    let third = waiting(&embedded, &stopped).await;
+    stopped.stop.cancel();
+    assert!(third.await.unwrap().is_empty());
+    send(&embedded, "b", "h").await;
+    assert_eq!(keys(&receive(&embedded, QueueId::Events).await), ["b"]);
+}
+
+#[tokio::test]
+async fn a_waiting_receive_gets_a_message_whose_timeout_expires_at_another_consumer() {
+    let directory = tempfile::tempdir().unwrap();
+    let clock = ManualClock::at(NOON);
+    let embedded = open(directory.path(), &clock);
+    receive(&embedded, QueueId::Events).await;
+    let brief = ReceiveRequest {
+        visibility: Duration::from_millis(1),
+        ..long_poll()
+    };
+    let patient = long_poll();
+    let first = waiting(&embedded, &brief).await;
+    let second = waiting(&embedded, &patient).await;
+    send(&embedded, "a", "g").await;
+    assert_eq!(keys(&first.await.unwrap()), ["a"]);
+    clock.advance(Duration::from_millis(1));
+    assert_eq!(second.await.unwrap()[0].stored.receives, 2);
+}
+
+#[tokio::test]
+async fn a_waiting_receive_gets_nothing_from_a_failed_commit() {
+    let directory = tempfile::tempdir().unwrap();
+    let embedded = opened(directory.path()).await;
+    let request = long_poll();
+    let receiving = waiting(&embedded, &request).await;
+    fail_syncs(directory.path(), Some(std::io::ErrorKind::Other));
+    let acceptance = crate::tests::acceptance("a", "body", NOON);
+    hookgate_backend::AtomicAccept::accept(&embedded, acceptance)
+        .await
+        .unwrap_err();
+    request.stop.cancel();
+    assert!(receiving.await.unwrap().is_empty());
+}
