@@ -129,6 +129,9 @@ impl BacklogStore for FileParking {
     }
 
     async fn lookup(&self, key: &str, idempotency_key: &str) -> Result<KeyLookup, ParkingError> {
+        if self.file.is_empty() {
+            return Ok(KeyLookup::default());
+        }
         // Every event needs this lookup, which is cheaper than switching to a blocking thread.
         if let Some(found) = self
             .file

@@ -6,17 +6,19 @@ use std::io::ErrorKind::{InvalidData, PermissionDenied, ReadOnlyFilesystem, Unex
 use std::ops::Deref;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::SeqCst};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, RwLock};
 use std::time::{Duration, Instant};
 
 use hookgate_delivery::parking::ParkingError;
 use redb::backends::{FileBackend, InMemoryBackend};
 use redb::{
-    Builder, DatabaseError, ReadOnlyDatabase, ReadTransaction, ReadableDatabase, WriteTransaction,
+    Builder, DatabaseError, ReadOnlyDatabase, ReadTransaction, ReadableDatabase,
+    ReadableTableMetadata as _, WriteTransaction,
 };
 
-use super::tables::Tables;
+use super::backlog_tables::BACKLOG_KEYS;
+use super::tables::{KEYS, PROGRESS, Tables};
 
 /// The released log target.
 const LOG_TARGET: &str = "hookgate_consumer::parking::file::database";
@@ -64,7 +66,7 @@ impl Deref for ParkingSnapshot {
     }
 }
 
-/// The parking database file. Every method except [`Self::read_now`] may block.
+/// The parking database file. Every method except [`Self::is_empty`] and [`Self::read_now`] may block.
 pub(super) struct ParkingFile {
     path: PathBuf,
     inode: Option<AtomicU64>,
@@ -73,6 +75,8 @@ pub(super) struct ParkingFile {
     /// The earliest time for the next rewrite of the file. It is locked before `writing`.
     pub next_rewrite: Mutex<Option<Instant>>,
     opening: RwLock<OpenFile>,
+    /// Set while no key is parked or has a backlog, and no event has progress. It is cleared during each write.
+    is_empty: AtomicBool,
     /// Each snapshot holds a clone, which it takes while `writing` is locked.
     snapshots: Arc<()>,
 }
@@ -83,6 +87,12 @@ fn builder() -> Builder {
         .set_check_integrity_on_open(true)
         .set_cache_size(CACHE_BYTES);
     builder
+}
+
+fn has_no_keys_or_progress(transaction: &ReadTransaction) -> Result<bool, ParkingError> {
+    Ok(transaction.open_table(BACKLOG_KEYS)?.is_empty()?
+        && transaction.open_table(KEYS)?.is_empty()?
+        && transaction.open_table(PROGRESS)?.is_empty()?)
 }
 
 impl OpenFile {
@@ -164,6 +174,7 @@ impl ParkingFile {
         Ok(Some(Self {
             path,
             inode: None,
+            is_empty: AtomicBool::new(false),
             writing: Mutex::default(),
             next_rewrite: Mutex::default(),
             snapshots: Arc::default(),
@@ -184,6 +195,7 @@ impl ParkingFile {
     fn from_handle(path: PathBuf, handle: DatabaseHandle) -> std::io::Result<Self> {
         Ok(Self {
             inode: Some(path.metadata()?.ino().into()),
+            is_empty: AtomicBool::new(false),
             writing: Mutex::default(),
             next_rewrite: Mutex::default(),
             snapshots: Arc::default(),
@@ -202,6 +214,11 @@ impl ParkingFile {
             Ok(file) if Some(file.ino()) == inode => Ok(()),
             _ => Err(ParkingError::Gone(self.path.clone())),
         }
+    }
+
+    /// Returns true only if the lookup of any event would find nothing.
+    pub fn is_empty(&self) -> bool {
+        self.is_empty.load(SeqCst)
     }
 
     /// Reads without waiting for a lock. Returns `None` if that is not possible or the read fails.
@@ -264,12 +281,17 @@ impl ParkingFile {
                     "the file is not open for writing".into(),
                 ));
             };
+            self.is_empty.store(false, SeqCst);
             let transaction = database.begin_write()?;
             let result = change(&transaction)?;
             transaction.commit()?;
             if prevents_rollback {
                 database.begin_write()?.commit()?;
             }
+            let is_empty = opening
+                .begin_read()
+                .and_then(|it| has_no_keys_or_progress(&it));
+            self.is_empty.store(is_empty.unwrap_or(false), SeqCst);
             Ok(result)
         })
     }
@@ -402,6 +424,7 @@ impl ParkingFile {
             return;
         }
         opening.handle = DatabaseHandle::Closed;
+        self.is_empty.store(false, SeqCst);
         // Never create the file here. With an empty store, new events would overtake the parked events of their keys.
         match builder().open(&self.path) {
             Ok(database) => {
