@@ -63,7 +63,7 @@ fn attempt_step(
 impl WorkerHistory {
     /// Records the event itself, in case the gateway could not.
     pub fn event(&self, event: &Event) {
-        if self.0.is_enabled() && !event.is_damaged() {
+        if self.0.is_enabled() && !event.is_damaged() && !self.0.has_recorded(&event.message) {
             self.0.message(event.whole());
         }
     }

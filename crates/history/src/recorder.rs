@@ -5,6 +5,7 @@
 
 mod buffer;
 mod pointers;
+mod recent;
 mod sampler;
 mod trimmer;
 mod writer;
@@ -22,6 +23,7 @@ pub use hookgate_interfaces::history::RecorderMetrics;
 use hookgate_message::{Message, Received};
 use hookgate_process::clock::{SharedClock, SystemClock, millis};
 use hookgate_process::outage::OutageLog;
+use recent::RecentEvents;
 use sampler::Sampler;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout, timeout_at};
@@ -55,6 +57,7 @@ struct Progress {
 /// The state that a recorder shares with its writer.
 struct Shared {
     buffer: Mutex<Buffer>,
+    recent: RecentEvents,
     tally: Mutex<Tally>,
     retentions: Mutex<TenantRetentions>,
     /// Wakes the writer.
@@ -85,6 +88,7 @@ impl Shared {
 
     /// Stops the waits of [`Recorder::flush`], and counts a gap from `since`.
     fn fall_behind(&self, since: u64) {
+        self.recent.forget_all();
         self.buffer().extend_gap(since, self.clock.wall_ms(), 0);
         self.progress.send_modify(|progress| {
             progress.is_behind = true;
@@ -131,6 +135,7 @@ impl Recorder {
         Self(Arc::new(RecorderState {
             shared: Arc::new(Shared {
                 buffer: Mutex::default(),
+                recent: RecentEvents::default(),
                 tally: Mutex::default(),
                 retentions: Mutex::default(),
                 wake: Condvar::new(),
@@ -219,6 +224,7 @@ impl Recorder {
             target.as_ref().map(|(location, _)| location.clone()),
         );
         state.is_enabled.store(target.is_some(), Relaxed);
+        shared.recent.forget_all();
         shared.buffer().change = Some(Change(target));
         shared.wake.notify_one();
     }
@@ -237,16 +243,16 @@ impl Recorder {
         self.0.is_enabled.load(Relaxed)
     }
 
-    fn push(&self, record: Record) {
+    /// Buffers a record. Returns false if it was discarded.
+    fn push(&self, record: Record) -> bool {
         let shared = &self.0.shared;
-        let mut buffer = shared.buffer();
-        let pushed = buffer.push(record);
-        drop(buffer);
-        match pushed {
+        let pushed = shared.buffer().push(record);
+        match &pushed {
             Ok(true) => shared.wake.notify_one(),
             Ok(false) => {}
             Err(record) => self.count_lost(record.time()),
         }
+        pushed.is_ok()
     }
 
     /// Adds a record of the time `at` to the gap.
@@ -263,7 +269,13 @@ impl Recorder {
             record.message.body = record.message.body.to_vec().into();
         }
         let pointer = record.message.object().map(|_| record.message.clone());
-        self.push(Record::Event(record));
+        let recent = &self.0.shared.recent;
+        let hash = recent.hash(&record.message);
+        if self.push(Record::Event(record))
+            && let Some(hash) = hash
+        {
+            recent.insert(hash);
+        }
         if let Some(pointer) = pointer {
             self.add_pointer(pointer);
         }
@@ -401,6 +413,13 @@ impl Recorder {
 impl HistorySink for Recorder {
     fn is_enabled(&self) -> bool {
         Self::is_enabled(self)
+    }
+
+    fn has_recorded(&self, message: &Message) -> bool {
+        let recent = &self.0.shared.recent;
+        recent
+            .hash(message)
+            .is_some_and(|hash| recent.contains(hash))
     }
 
     fn message(&self, message: Message) {

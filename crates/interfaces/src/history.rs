@@ -20,6 +20,11 @@ pub trait HistorySink: Send + Sync {
     /// Returns whether the history is on.
     fn is_enabled(&self) -> bool;
 
+    /// Returns true only if this process has already recorded the event. The message needs no body.
+    fn has_recorded(&self, _message: &Message) -> bool {
+        false
+    }
+
     /// Records an event that the gateway may not have recorded.
     fn message(&self, message: Message);
 

@@ -25,10 +25,10 @@ pub const CATALOG: &str = "catalog.sqlite";
 /// With pages of 4 KiB, a typical payload would leave half of its page empty.
 pub(crate) const NEW_FILE: &str = "PRAGMA page_size = 8192; PRAGMA journal_mode = WAL;";
 
-/// Commits survive a power failure, and deleted rows are overwritten. The cache and the log each have up to 16 MiB.
+/// Commits survive a power failure, and deleted rows are overwritten. The cache has up to 4 MiB, and the log 16 MiB.
 /// `LIKE` distinguishes letter case, as in PostgreSQL.
 const EACH_CONNECTION: &str = "
-    PRAGMA synchronous = FULL; PRAGMA secure_delete = ON; PRAGMA temp_store = MEMORY; PRAGMA cache_size = -16384;
+    PRAGMA synchronous = FULL; PRAGMA secure_delete = ON; PRAGMA temp_store = MEMORY; PRAGMA cache_size = -4096;
     PRAGMA wal_autocheckpoint = 2000; PRAGMA journal_size_limit = 16777216; PRAGMA case_sensitive_like = ON;";
 
 /// The catalog has many small commits, for which a log of 1 MiB is enough.

@@ -168,6 +168,8 @@ impl Writer {
                 Err(error) => error,
             };
             self.store = None;
+            // The store may have been replaced.
+            shared.recent.forget_all();
             // The server may have closed an idle connection.
             if was_open {
                 continue;
@@ -185,6 +187,7 @@ impl Writer {
             if is_closed || batch.records.is_empty() || started.elapsed() >= MAX_RETRY {
                 let from = batch.records.iter().filter_map(Record::time).min();
                 let lost = batch.records.len() as u64;
+                shared.recent.forget_all();
                 shared.buffer().extend_gap(
                     from.unwrap_or(started_at),
                     shared.clock.wall_ms(),

@@ -54,6 +54,26 @@ contract! {
         assert_eq!((total.accepted, total.duplicate), (1, 250));
     }
 
+    fn an_event_counts_as_recorded_until_records_may_have_been_lost(site) {
+        use hookgate_interfaces::history::HistorySink;
+        let store = site.store();
+        let (recorder, runtime) = recorder(&site.location);
+        let [first, second] = [Sample::new("a", 0), Sample::new("b", 1)];
+        let has_recorded = |sample: &Sample| HistorySink::has_recorded(&recorder, &sample.message());
+        recorder.event(first.event());
+        assert!(has_recorded(&first) && !has_recorded(&second));
+
+        let too_large = Sample { body: vec![b'x'; 41 << 20], ..Sample::new("c", 2) };
+        recorder.event(too_large.event());
+        assert!(!has_recorded(&too_large));
+
+        runtime.block_on(recorder.flush());
+        let _lock = store.lock();
+        recorder.event(second.event());
+        runtime.block_on(recorder.flush());
+        assert!(!has_recorded(&second));
+    }
+
     fn only_one_flush_waits_for_a_locked_store_and_nothing_is_lost(site) {
         let lock = site.store().lock();
         let (recorder, runtime) = recorder(&site.location);
