@@ -10,18 +10,20 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
+/// Removes the fields that are not set.
+fn remove_nulls(value: &mut Value) {
+    match value {
+        Value::Object(fields) => {
+            fields.retain(|_, field| !field.is_null());
+            fields.values_mut().for_each(remove_nulls);
+        }
+        Value::Array(items) => items.iter_mut().for_each(remove_nulls),
+        _ => {}
+    }
+}
+
 /// Converts a value to JSON, without the fields that are not set.
 pub(crate) fn to_json(value: &impl Serialize) -> Value {
-    fn remove_nulls(value: &mut Value) {
-        match value {
-            Value::Object(fields) => {
-                fields.retain(|_, field| !field.is_null());
-                fields.values_mut().for_each(remove_nulls);
-            }
-            Value::Array(items) => items.iter_mut().for_each(remove_nulls),
-            _ => {}
-        }
-    }
     // All maps have strings as keys, so this cannot fail.
     let mut json = serde_json::to_value(value).unwrap_or_default();
     remove_nulls(&mut json);

@@ -32,10 +32,10 @@ use super::problem::{KeyPath, Problem, Problems, Severity, nearest};
 use super::secret::Environment;
 use super::settings::{Settings, SourceSettings};
 use secrets::SourceSecrets;
-use trials::PassedTrials;
 
 pub use plugins::PluginCatalog;
 pub use previous::PreviousSources;
+pub use trials::PassedTrials;
 
 impl LoadedConfig {
     /// Builds the snapshot of all sources and returns it with their problems. A source with an error is marked
@@ -88,7 +88,8 @@ impl LoadedConfig {
     ) -> (Vec<Source>, Problems) {
         let mut problems = self.problems.none();
         let mut quotas = BTreeMap::new();
-        let mut trials = PassedTrials::default();
+        let own_trials = PassedTrials::default();
+        let trials = plugins.passed_trials().unwrap_or(&own_trials);
         let mut build = |settings: &SourceSettings| {
             let (mut state, mut policy, mut found) = prepare(
                 settings,
@@ -96,7 +97,7 @@ impl LoadedConfig {
                 plugins,
                 environment,
                 context,
-                &mut trials,
+                trials,
             );
             if let Some(recovery) = &settings.recovery {
                 policy.recovery = Some(recovery.read(&settings.path(), environment, &mut found));
@@ -146,7 +147,7 @@ fn prepare(
     plugins: &impl PluginCatalog,
     environment: &impl Environment,
     context: &SourceContext<'_>,
-    trials: &mut PassedTrials,
+    trials: &PassedTrials,
 ) -> PreparedSource {
     let path = source.path();
     let Some(plugin) = plugins.plugin(&source.plugin) else {

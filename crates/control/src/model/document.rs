@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use zeroize::{Zeroize as _, Zeroizing};
 
-use super::to_json;
+use super::{remove_nulls, to_json};
 
 /// The settings and secrets of one tenant. The store holds them as encrypted JSON.
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -265,16 +265,16 @@ impl TenantDocument {
             });
         }
         let routes: Vec<_> = copy.routes.values().collect();
-        let section = json!({
+        let mut file = json!({ "tenants": { name: {
             "limits": copy.limits, "sources": copy.sources, "destinations": copy.destinations, "routes": routes,
             "unmatched": copy.unmatched,
-        });
+        } } });
+        remove_nulls(&mut file);
         TenantConfig {
             name: name.to_owned(),
             route_names: self.routes.keys().cloned().collect(),
             // TOML can represent all of these types, and `TransformOptions::check` has rejected other values.
-            text: toml::to_string(&to_json(&json!({ "tenants": { name: section } })))
-                .unwrap_or_default(),
+            text: toml::to_string(&file).unwrap_or_default(),
             secrets,
             skipped: None,
             accounts: std::mem::take(&mut copy.accounts),

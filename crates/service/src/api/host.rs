@@ -27,6 +27,7 @@ use hookgate_providers::registry::Registry;
 use hookgate_providers::uploads::{Upload, Uploads};
 use hookgate_schema::QueueAssignment;
 use hookgate_settings::api::ApiSettings;
+use hookgate_settings::sources::PassedTrials;
 use hookgate_settings::{Role, Severity};
 use hookgate_telemetry::{Telemetry, target};
 use hookgate_worker::hosted::{ParkingHandle, WorkerInstance};
@@ -43,6 +44,7 @@ pub(super) struct TenantContext {
     sandbox: Arc<Sandbox>,
     plugins: Mutex<Registry>,
     providers: OnceLock<Vec<Provider>>,
+    trials: PassedTrials,
 }
 
 pub(super) struct TenantHost {
@@ -76,6 +78,7 @@ impl TenantContext {
             control: Arc::new(control),
             sandbox,
             providers: OnceLock::new(),
+            trials: PassedTrials::default(),
         }
     }
 

@@ -102,7 +102,7 @@ pub(super) fn run_trial(
     source: &SourceSettings,
     ready: &ReadySource,
     path: &KeyPath,
-    trials: &mut PassedTrials,
+    trials: &PassedTrials,
 ) -> Option<Problem> {
     if has_unapproved_key_set(source, ready) {
         let message = "keys may not be fetched from this URL";

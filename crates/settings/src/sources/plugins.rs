@@ -19,6 +19,11 @@ pub trait PluginCatalog {
     /// Returns the names of all plugins, sorted.
     fn names(&self) -> Vec<&str>;
 
+    /// Returns the results of samples, if they are to be kept between builds.
+    fn passed_trials(&self) -> Option<&super::PassedTrials> {
+        None
+    }
+
     /// Returns the error for a source whose key at `path` names an unavailable plugin.
     fn missing_plugin_problem(&self, name: &str, path: KeyPath) -> Problem {
         no_plugin(name, path).hint(nearest(name, "plugins", self.names()))

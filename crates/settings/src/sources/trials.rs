@@ -1,19 +1,23 @@
 //! Runs a plugin's sample once for all sources that the plugin cannot tell apart.
 //!
 //! A plugin never sees the value of a MAC key, so the sample passes with any such key if it passes with one. Only
-//! successes are remembered, and only while one configuration is built, during which each name has one plugin.
+//! successes are remembered.
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::{BTreeMap, HashMap};
+use std::sync::{Arc, Mutex, PoisonError, Weak};
 
 use hookgate_ingest::tenants::ReadySource;
-use hookgate_plugin_host::TrialResult;
 use hookgate_plugin_host::manifest::SecretKind;
+use hookgate_plugin_host::{Plugin, TrialResult};
 
 use crate::settings::SourceSettings;
 
-/// The settings with which a sample has passed.
+/// The number of results that are remembered. Tenants can choose any number of different options.
+const MAX_RESULTS: usize = 1024;
+
+/// The settings with which a plugin's sample has passed, each with that version of the plugin.
 #[derive(Default)]
-pub(super) struct PassedTrials(HashSet<TrialInputs>);
+pub struct PassedTrials(Mutex<HashMap<TrialInputs, Weak<dyn Plugin>>>);
 
 /// The settings that determine the result of a trial.
 #[derive(PartialEq, Eq, Hash)]
@@ -28,14 +32,21 @@ struct TrialInputs {
 
 impl PassedTrials {
     /// Runs the sample, unless it has already passed with equivalent settings.
-    pub(super) fn run(&mut self, source: &SourceSettings, ready: &ReadySource) -> TrialResult {
+    pub(super) fn run(&self, source: &SourceSettings, ready: &ReadySource) -> TrialResult {
         let inputs = TrialInputs::new(source, ready);
-        if inputs.as_ref().is_some_and(|it| self.0.contains(it)) {
+        let plugin = Arc::downgrade(&ready.plugin);
+        let passed = || self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let has_passed = |inputs| passed().get(inputs).is_some_and(|it| it.ptr_eq(&plugin));
+        if inputs.as_ref().is_some_and(has_passed) {
             return TrialResult::Passed;
         }
         let result = ready.plugin.run_trial(&ready.setup);
-        if result == TrialResult::Passed {
-            self.0.extend(inputs);
+        if let Some(inputs) = inputs.filter(|_| result == TrialResult::Passed) {
+            let mut passed = passed();
+            if passed.len() >= MAX_RESULTS {
+                passed.clear();
+            }
+            passed.insert(inputs, plugin);
         }
         result
     }

@@ -7,7 +7,7 @@ use hookgate_plugin_host::{CallResult, Manifest, Plugin, PluginFault, SourceSetu
 use hookgate_telemetry::Telemetry;
 
 use super::World;
-use crate::sources::PluginCatalog;
+use crate::sources::{PassedTrials, PluginCatalog};
 
 /// A plugin that records the sources that it is tried with, and fails those that have the option `bad`.
 struct TriedPlugin {
@@ -44,14 +44,50 @@ impl PluginCatalog for Arc<TriedPlugin> {
     }
 }
 
-#[test]
-fn only_a_passed_trial_is_shared_and_each_reload_repeats_it() {
+/// A catalog that keeps the results of trials, as that of the API's tenants does.
+struct Remembering<'a>(&'a Arc<TriedPlugin>, &'a PassedTrials);
+
+impl PluginCatalog for Remembering<'_> {
+    fn plugin(&self, name: &str) -> Option<Arc<dyn Plugin>> {
+        self.0.plugin(name)
+    }
+
+    fn names(&self) -> Vec<&str> {
+        self.0.names()
+    }
+
+    fn passed_trials(&self) -> Option<&PassedTrials> {
+        Some(self.1)
+    }
+}
+
+fn plugin() -> Arc<TriedPlugin> {
     let manifest = r#"{"v": 1, "name": "p", "version": "1.0.0", "secrets": [
         {"name": "secret", "kind": "mac"}, {"name": "token", "kind": "token", "required": false}]}"#;
-    let plugin = Arc::new(TriedPlugin {
+    Arc::new(TriedPlugin {
         manifest: Manifest::parse(manifest).unwrap(),
         tried: Mutex::default(),
-    });
+    })
+}
+
+#[test]
+fn a_kept_result_applies_only_to_the_same_version_of_the_plugin() {
+    let world =
+        World::with_config("tenants.t.sources.a = { plugin = 'p', secrets.secret = ['env:GOOD'] }");
+    let loaded = world.load().unwrap();
+    let trials = PassedTrials::default();
+    for version in [plugin(), plugin()] {
+        for _ in 0..2 {
+            let catalog = Remembering(&version, &trials);
+            loaded.tenants(&catalog, &world, &Telemetry::default(), None);
+        }
+        assert_eq!(*version.tried.lock().unwrap(), ["/t/a"]);
+    }
+}
+
+#[test]
+fn only_a_passed_trial_is_shared_and_each_reload_repeats_it() {
+    let plugin = plugin();
     let world = World::with_config(
         "[tenants.t.sources]
          a = { plugin = 'p', secrets.secret = ['env:GOOD'] }

@@ -10,7 +10,7 @@ use hookgate_providers::shipped;
 use hookgate_providers::uploads::{InstalledPlugins, Upload, Uploads};
 use hookgate_settings::api_tenant::{ApiTenant, TenantEnvironment};
 use hookgate_settings::problem::KeyPath;
-use hookgate_settings::sources::{PluginCatalog, SourceContext};
+use hookgate_settings::sources::{PassedTrials, PluginCatalog, SourceContext};
 use hookgate_settings::{Problem, Role};
 use hookgate_telemetry::Telemetry;
 
@@ -78,6 +78,10 @@ impl PluginCatalog for TenantPlugins {
 
     fn names(&self) -> Vec<&str> {
         PluginCatalog::names(&self.context.active.registry)
+    }
+
+    fn passed_trials(&self) -> Option<&PassedTrials> {
+        Some(&self.context.trials)
     }
 
     fn missing_plugin_problem(&self, name: &str, path: KeyPath) -> Problem {
