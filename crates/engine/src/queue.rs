@@ -7,16 +7,21 @@
 
 mod budget;
 mod dead_letters;
+mod deletion_delay;
+mod heartbeats;
 mod lease;
 mod moves;
 mod retry;
 
 use std::collections::{BTreeMap, HashMap};
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
 use budget::{InFlightBudget, InFlightEvent};
+use deletion_delay::DeletionDelay;
 use futures_util::future::{BoxFuture, OptionFuture, join_all};
+use heartbeats::Heartbeats;
 use hookgate_delivery::broker::{Broker, Pulled, RETRY_DELAY, Receipt};
 use hookgate_delivery::destination::Deliver;
 use hookgate_delivery::failpoint;
@@ -49,8 +54,7 @@ const MAX_CONCURRENT_PULLS: usize = 8;
 const RESERVE_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The tasks that receive and process messages.
-#[derive(Default)]
-struct KeyTasks {
+struct KeyTasks<B> {
     /// The tasks that process leases. Each returns its ordering key.
     tasks: JoinSet<String>,
     /// For each key, a token that is cancelled when the key's latest task finishes. The key's next task waits for it.
@@ -58,6 +62,21 @@ struct KeyTasks {
     /// The pulls in progress. Each returns the number of requested messages, the received messages and its start time.
     /// A pull for the reserve requests none of the budget.
     pulls: JoinSet<(usize, (Vec<Pulled>, Instant))>,
+    heartbeats: Arc<Heartbeats<B>>,
+    _heartbeat_timer: AbortOnDropHandle<()>,
+}
+
+impl<B: Broker> KeyTasks<B> {
+    fn start() -> Self {
+        let heartbeats = Heartbeats::new();
+        Self {
+            tasks: JoinSet::new(),
+            latest: HashMap::new(),
+            pulls: JoinSet::new(),
+            _heartbeat_timer: AbortOnDropHandle::new(tokio::spawn(Arc::clone(&heartbeats).run())),
+            heartbeats,
+        }
+    }
 }
 
 /// Receives messages from a broker and processes them concurrently, in order within each ordering key.
@@ -68,6 +87,7 @@ pub struct Engine<B, D, P> {
     work: Arc<Processor<D, P>>,
     limits: Limits,
     budget: Arc<InFlightBudget>,
+    deletion_delay: DeletionDelay,
     receives: ReceiveLog,
     /// Cancelled when the shutdown grace period expires, which also aborts attempts in progress.
     grace_expired: CancellationToken,
@@ -94,6 +114,7 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
     ) -> Arc<Self> {
         let budget = InFlightBudget::new(&limits, Arc::clone(&work.telemetry));
         Arc::new(Self {
+            deletion_delay: DeletionDelay::new(broker.max_deletion_delay(), limits.max_in_flight),
             broker: Arc::new(broker),
             dead,
             receives: ReceiveLog::new(None, Arc::clone(&budget)),
@@ -114,6 +135,10 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
     pub fn for_queue(&self, name: &str, broker: B, dead: Option<B>) -> Arc<Self> {
         let budget = InFlightBudget::new(&self.limits, Arc::clone(&self.work.telemetry));
         Arc::new(Self {
+            deletion_delay: DeletionDelay::new(
+                broker.max_deletion_delay(),
+                self.limits.max_in_flight,
+            ),
             broker: Arc::new(broker),
             dead,
             receives: ReceiveLog::new(Some(name.to_owned()), Arc::clone(&budget)),
@@ -206,7 +231,7 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
     /// Processes the messages of the queue and its dead-letter queue until the worker stops.
     async fn consume(self: &Arc<Self>) {
         let queue = async {
-            let mut keys = KeyTasks::default();
+            let mut keys = KeyTasks::start();
             self.work
                 .stop
                 .run_until_cancelled(self.pull_loop(&mut keys))
@@ -226,7 +251,7 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
         );
     }
 
-    async fn pull_loop(self: &Arc<Self>, keys: &mut KeyTasks) {
+    async fn pull_loop(self: &Arc<Self>, keys: &mut KeyTasks<B>) {
         let mut allowed = 1;
         let mut requested = 0;
         let mut reserve_at = Instant::now();
@@ -246,7 +271,7 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
                     }
                     self.admit(pulled, since, keys);
                 }
-                max = self.budget.for_pull(requested), if keys.pulls.len() < allowed => {
+                max = self.budget.for_pull(requested, self.broker.max_batch_size()), if keys.pulls.len() < allowed => {
                     requested += max;
                     let engine = Arc::clone(self);
                     keys.pulls.spawn(async move { (max, engine.pull(max, None).await) });
@@ -287,7 +312,7 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
     }
 
     /// Groups received messages by ordering key and spawns a task for each key.
-    fn admit(self: &Arc<Self>, pulled: Vec<Pulled>, since: Instant, keys: &mut KeyTasks) {
+    fn admit(self: &Arc<Self>, pulled: Vec<Pulled>, since: Instant, keys: &mut KeyTasks<B>) {
         if !pulled.is_empty() {
             failpoint::here(failpoint::AFTER_RECEIVE);
         }
@@ -299,6 +324,7 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
         }
         for (key, (events, receipts)) in by_key {
             let engine = Arc::clone(self);
+            let heartbeats = Arc::clone(&keys.heartbeats);
             let end = CancellationToken::new();
             let lease = Lease::new(
                 Arc::clone(&self.broker),
@@ -311,17 +337,16 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
             let before = keys.latest.insert(key.clone(), end.clone());
             keys.tasks.spawn(async move {
                 let _end = end.drop_guard();
-                engine
-                    .grace_expired
-                    .run_until_cancelled(lease.confirm())
-                    .await;
-                // Send heartbeats from a separate task, so that they continue if a handler blocks its thread.
-                let heartbeats = AbortOnDropHandle::new(tokio::spawn(Arc::clone(&lease).keep()));
+                if lease.needs_confirmation() {
+                    let confirmation = Box::pin(lease.confirm());
+                    engine.grace_expired.run_until_cancelled(confirmation).await;
+                }
+                let renewal = heartbeats.keep(Arc::clone(&lease));
                 if let Some(before) = before {
                     before.cancelled().await;
                 }
                 Box::pin(engine.in_order(events, &lease)).await;
-                drop(heartbeats);
+                drop(renewal);
                 lease.release().await;
                 key
             });
@@ -330,6 +355,7 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
 
     /// Processes a lease's events in order. Stops at the first event that is not acknowledged.
     async fn in_order(&self, events: Vec<InFlightEvent>, lease: &Arc<Lease<B>>) {
+        let is_key_busy = events.len() > 1;
         let mut pending = PendingMessages {
             count: events.len(),
             waited: Duration::ZERO,
@@ -343,12 +369,14 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
             work.routing.switches.reposition(&mut in_flight.event);
             let event = &in_flight.event;
             let started = Instant::now();
-            let processing = async move {
-                work.telemetry.history.event(event);
-                let delivery = Delivery { work, event, lease };
-                delivery.run(self.last_receive(event).await, pending).await
-            };
             let result = if lease.lasts().await {
+                // Passing the future by value would store it three times.
+                let processing = pin!(async move {
+                    work.telemetry.history.event(event);
+                    let last_receive = self.last_receive(event).await;
+                    let delivery = Delivery { work, event, lease };
+                    delivery.run(last_receive, pending).await
+                });
                 self.grace_expired.run_until_cancelled(processing).await
             } else {
                 None
@@ -356,6 +384,7 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
             (pending.count, pending.waited) =
                 (pending.count - 1, pending.waited + started.elapsed());
             if let Some(Ok(result)) = result {
+                self.deletion_delay.wait(is_key_busy).await;
                 work.telemetry.history.flush_event(event).await;
                 failpoint::here(failpoint::BEFORE_ACKNOWLEDGE);
                 let deletion = self

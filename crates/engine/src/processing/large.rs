@@ -46,15 +46,16 @@ pub(super) struct FetchedMessage<'a> {
 }
 
 impl FetchedMessage<'_> {
-    pub fn read(&self) -> Result<Box<(Received<'_>, &InputCache)>, ReadError> {
+    pub fn read(&self) -> Result<(&Received<'_>, &InputCache), &ReadError> {
         let shared = &self.body.shared;
-        Ok(Box::new((shared.read()?, &shared.cache)))
+        Ok((shared.read()?, &shared.cache))
     }
 }
 
 impl Drop for FetchedBody {
     fn drop(&mut self) {
-        self.telemetry.add_bytes(-1, self.shared.message.body.len());
+        self.telemetry
+            .add_bytes(-1, self.shared.message().body.len());
     }
 }
 
@@ -134,7 +135,7 @@ impl LargeBodies {
             body
         } else {
             let shared = SharedMessage::new(store.resolve(message).await?);
-            telemetry.add_bytes(1, shared.message.body.len());
+            telemetry.add_bytes(1, shared.message().body.len());
             Arc::new(FetchedBody {
                 shared,
                 telemetry: Arc::clone(telemetry),

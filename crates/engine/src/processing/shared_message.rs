@@ -8,57 +8,70 @@ use bytes::Bytes;
 use hookgate_delivery::event::Event;
 use hookgate_message::{Message, ReadError, Received};
 
-use crate::reshape::input::InputCache;
+use crate::reshape::input::{InputCache, MIN_SHARED};
 
-/// Copying a smaller body costs less than finding the shared one.
-const MIN_SHARED: usize = 16 << 10;
+/// The bytes from which a parsed event borrows.
+struct MessageParts {
+    message: Message,
+    /// If a large body is in base64: the message without it, and the decoded body.
+    decoded: Option<(Message, Bytes)>,
+}
 
-/// A message with its decoded and its parsed body.
+type ParseResult<'a> = Result<Received<'a>, ReadError>;
+
+self_cell::self_cell!(
+    struct ParsedMessage {
+        owner: MessageParts,
+        #[covariant]
+        dependent: ParseResult,
+    }
+);
+
+/// A message that is parsed once, with its decoded and its parsed body.
 pub(crate) struct SharedMessage {
-    pub message: Message,
+    parsed: ParsedMessage,
     pub cache: InputCache,
-    /// The message without its body, if that is in base64. Reading this one does not decode the body again.
-    head: Option<Message>,
 }
 
 impl SharedMessage {
     pub fn new(message: Message) -> Self {
         let mut cache = InputCache::default();
-        let mut head = None;
-        if message.body.len() >= MIN_SHARED {
-            match Received::read(&message).map(|received| received.body) {
-                Ok(Cow::Borrowed(body)) => cache.body = message.body.slice_ref(body),
-                Ok(Cow::Owned(body)) => {
-                    cache.body = body.into();
-                    head = Some(Message {
-                        body: Bytes::new(),
-                        ..message.clone()
-                    });
-                }
-                Err(_) => {}
-            }
+        cache.body = message.body.clone();
+        let mut decoded = None;
+        if message.body.len() >= MIN_SHARED
+            && let Ok(Cow::Owned(body)) = Received::read(&message).map(|received| received.body)
+        {
+            cache.body = body.into();
+            let head = Message {
+                body: Bytes::new(),
+                ..message.clone()
+            };
+            decoded = Some((head, cache.body.clone()));
         }
-        Self {
-            message,
-            cache,
-            head,
-        }
-    }
-
-    /// Like [`Received::read_unresolved`].
-    pub fn read(&self) -> Result<Received<'_>, ReadError> {
-        match &self.head {
-            None => Received::read_unresolved(&self.message),
-            Some(head) => Ok(Received {
-                body: Cow::Borrowed(&self.cache.body),
+        let parts = MessageParts { message, decoded };
+        let parsed = ParsedMessage::new(parts, |parts| match &parts.decoded {
+            None => Received::read_unresolved(&parts.message),
+            Some((head, body)) => Ok(Received {
+                body: Cow::Borrowed(body),
                 ..Received::read(head)?
             }),
-        }
+        });
+        Self { parsed, cache }
+    }
+
+    pub fn message(&self) -> &Message {
+        &self.parsed.borrow_owner().message
+    }
+
+    /// Returns the result of [`Received::read_unresolved`].
+    pub fn read(&self) -> Result<&Received<'_>, &ReadError> {
+        self.parsed.borrow_dependent().as_ref()
     }
 
     /// Returns the approximate memory usage in bytes.
     pub fn size(&self) -> usize {
-        self.message.size() + self.head.as_ref().map_or(0, |_| self.cache.body.len())
+        let MessageParts { message, decoded } = self.parsed.borrow_owner();
+        message.size() + decoded.as_ref().map_or(0, |(_, body)| body.len())
     }
 }
 
@@ -98,7 +111,7 @@ impl WeakMap<SharedMessage> {
         if event.body.len() >= MIN_SHARED {
             let shared = self.get_or_insert(event.idempotency_key(), create);
             // A duplicate has the same idempotency key, but can differ in its flags, headers and body.
-            let message = &shared.message;
+            let message = shared.message();
             if message.attributes == event.message.attributes
                 && message.group_id == event.group()
                 && message.body == event.body

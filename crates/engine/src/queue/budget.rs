@@ -70,9 +70,9 @@ impl InFlightBudget {
         self.usage.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Waits for free capacity and returns how many messages to request. `requested` is the number of messages that pending
+    /// Waits for free capacity and returns how many messages to request, up to `max`. `requested` is the number of messages that pending
     /// pulls have already requested. An additional concurrent pull is started only for a full batch.
-    pub async fn for_pull(&self, requested: usize) -> usize {
+    pub async fn for_pull(&self, requested: usize, max: usize) -> usize {
         let min = if requested == 0 { 1 } else { BATCH_SIZE };
         loop {
             let room = self
@@ -81,7 +81,7 @@ impl InFlightBudget {
                 .room(self.limits.max_in_flight, self.limits.max_bytes);
             let capacity = room.saturating_sub(requested);
             if capacity >= min {
-                return capacity.min(BATCH_SIZE);
+                return capacity.min(max);
             }
             self.freed.notified().await;
         }

@@ -84,17 +84,17 @@ impl<B: Broker> Lease<B> {
         self.cancellation.cancel();
     }
 
-    /// Renews the lease if the pull took more than half of the visibility timeout, retrying for up to one visibility
-    /// timeout.
+    /// Returns whether the pull took more than half of the visibility timeout.
     ///
     /// A slow response may be a fresh result of a long poll, or it may have waited in the socket buffer while another
     /// worker received the messages. Only the queue can tell the difference.
+    pub fn needs_confirmation(&self) -> bool {
+        self.state().until < Instant::now() + self.visibility / 2
+    }
+
+    /// Renews the lease, retrying for up to one visibility timeout.
     pub async fn confirm(&self) {
-        let now = Instant::now();
-        if self.state().until >= now + self.visibility / 2 {
-            return;
-        }
-        let deadline = now + self.visibility;
+        let deadline = Instant::now() + self.visibility;
         loop {
             match self.heartbeat(self.visibility, deadline).await {
                 Ok(until) => {
@@ -105,6 +105,11 @@ impl<B: Broker> Lease<B> {
                 Err(_) => return self.lose(),
             }
         }
+    }
+
+    /// Returns when the lease is to be renewed.
+    pub fn next_heartbeat(&self) -> Instant {
+        self.state().until - self.visibility * 2 / 3
     }
 
     /// Renews the visibility timeout each time a third of it has passed, until the lease is lost.

@@ -24,13 +24,16 @@ const BODY_HEADERS: [&str; 5] = [
 /// How long a parsed body is kept for the event's other destinations.
 const PARSED_LIFETIME: Duration = Duration::from_millis(250);
 
+/// The size from which attempts from different backlogs share a body. Copying a smaller one costs less than finding the shared one.
+pub(crate) const MIN_SHARED: usize = 16 << 10;
+
 /// Lets the filters and templates of one event share its parsed body, and its requests the bytes.
 #[derive(Default)]
 pub struct InputCache {
     small: Mutex<Option<Input>>,
     /// A body in the payload store. Its cache lasts only for concurrent attempts, during which it counts against the memory limit.
     pub large: OnceLock<Input>,
-    /// The buffer from which the event's body borrows. It is empty if requests copy the body.
+    /// The buffer from which the event's body may borrow. Requests copy any other body.
     pub(crate) body: Bytes,
 }
 
@@ -55,7 +58,7 @@ impl InputCache {
     /// Periodically frees the parsed form of a shared body, which can be many times its size, while an attempt waits.
     pub(crate) async fn expire(&self) -> ! {
         loop {
-            if self.body.is_empty() {
+            if self.body.len() < MIN_SHARED {
                 std::future::pending::<()>().await;
             }
             tokio::time::sleep(PARSED_LIFETIME).await;

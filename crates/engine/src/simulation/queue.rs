@@ -140,6 +140,15 @@ impl Broker for QueueClient {
         }
     }
 
+    /// The workers take turns at behaving as on the embedded queue and as on SQS.
+    fn max_deletion_delay(&self) -> Duration {
+        Duration::from_millis(if self.1.process.is_multiple_of(2) {
+            5
+        } else {
+            0
+        })
+    }
+
     async fn hide(&self, receipt: &str, hidden: Duration) -> Result<(), BrokerError> {
         self.change(receipt, |all, index| {
             all[index].visible_at = Instant::now() + hidden;

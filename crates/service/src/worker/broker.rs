@@ -5,11 +5,12 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 
 use hookgate_backend::queue::consume::{
-    Consume, HandleError, QueueId, ReceiptHandle, ReceiveRequest, ReceivedMessage,
+    Consume as _, HandleError, QueueId, ReceiptHandle, ReceiveRequest, ReceivedMessage,
 };
 use hookgate_backend::queue::{QueueError, TenantId};
 use hookgate_delivery::broker::{Broker, BrokerError, Pulled};
 use hookgate_delivery::event::Event;
+use hookgate_embedded::Embedded;
 use hookgate_engine::limits::Limits;
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
@@ -17,20 +18,26 @@ use tokio_util::sync::CancellationToken;
 /// How long a pull waits for a message.
 const WAIT: Duration = Duration::from_secs(20);
 
-/// One queue of `Q`, as the worker's engine sees it.
-pub(super) struct LocalBroker<Q> {
-    queues: Arc<Q>,
+/// Each pull costs a commit, so it may return more messages than in SQS.
+const MAX_BATCH_SIZE: usize = 64;
+
+/// How long a deletion waits for others. A commit of the history costs as much CPU time as several events.
+const MAX_DELETION_DELAY: Duration = Duration::from_millis(5);
+
+/// One of the embedded queues, as the worker's engine sees it.
+pub(super) struct LocalBroker {
+    queues: Arc<Embedded>,
     queue: QueueId,
     limits: Limits,
     /// Whether the last pull succeeded. While this is false, pulls do not wait, so that the worker is ready at once.
     is_working: AtomicBool,
-    /// Allows only one pull to wait, because every commit wakes each waiting pull.
+    /// Allows only one pull to wait, because every commit checks each waiting pull.
     waiting: Semaphore,
     interrupt: CancellationToken,
 }
 
-impl<Q: Consume> LocalBroker<Q> {
-    pub fn new(queues: Arc<Q>, queue: QueueId, limits: Limits) -> Self {
+impl LocalBroker {
+    pub fn new(queues: Arc<Embedded>, queue: QueueId, limits: Limits) -> Self {
         Self {
             queues,
             queue,
@@ -95,11 +102,19 @@ fn pulled(ReceivedMessage { handle, stored, .. }: ReceivedMessage) -> Pulled {
     }
 }
 
-impl<Q: Consume> Broker for LocalBroker<Q> {
+impl Broker for LocalBroker {
     async fn pull(&self, max: usize) -> Result<Vec<Pulled>, BrokerError> {
         let waiting = self.waiting.try_acquire();
         let may_wait = waiting.is_ok() && self.is_working.load(Relaxed);
         self.receive(max, may_wait, Vec::new()).await
+    }
+
+    fn max_batch_size(&self) -> usize {
+        MAX_BATCH_SIZE
+    }
+
+    fn max_deletion_delay(&self) -> Duration {
+        MAX_DELETION_DELAY
     }
 
     fn can_skip_tenants(&self) -> bool {
@@ -124,11 +139,7 @@ impl<Q: Consume> Broker for LocalBroker<Q> {
     }
 
     async fn delete(&self, receipt: &str) -> Result<(), BrokerError> {
-        single(
-            self.queues
-                .delete(self.queue, vec![self.handle(receipt)?])
-                .await,
-        )
+        single(self.queues.delete_once(self.handle(receipt)?).await)
     }
 
     async fn max_receives(&self) -> Option<u64> {

@@ -133,9 +133,7 @@ impl<'a, D: Deliver, P: Parking> AttemptSeries<'a, D, P> {
         let resolved = resolved
             .transpose()
             .map_err(|error| self.failure(error.to_string()))?;
-        let (event, cache) = resolved
-            .as_deref()
-            .map_or((self.event, self.cache), |(event, cache)| (event, *cache));
+        let (event, cache) = resolved.unwrap_or((self.event, self.cache));
         let mut items = Ok(Items::Original);
         if active.declaration.reshaper.is_some() || !self.filters.is_empty() {
             let waiting = Waiting {

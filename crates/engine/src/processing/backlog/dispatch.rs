@@ -154,7 +154,7 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
         let routing = self.work.routing.load_full();
         let received = match message.read() {
             Ok(received) => received,
-            Err(error) => return Ok(Err(unreadable(event, &error))),
+            Err(error) => return Ok(Err(unreadable(event, error))),
         };
         let result = match mode {
             DispatchMode::Held(backlog) => Some(FilterResult {
@@ -166,7 +166,7 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
                     .collect(),
                 ..FilterResult::default()
             }),
-            _ => routing.filter(&received, (!event.is_large()).then_some(&message.cache)),
+            _ => routing.filter(received, (!event.is_large()).then_some(&message.cache)),
         };
         let Some(routed) = result else {
             return Ok(Err(unattempted(NO_ROUTE.into())));
@@ -177,14 +177,14 @@ impl<D: Deliver, P: Parking> BacklogWorker<D, P> {
         } else {
             self.work
                 .telemetry
-                .filtered(&received, &without(&routed.excluded, &lookup.done));
+                .filtered(received, &without(&routed.excluded, &lookup.done));
         }
         let dispatch = Dispatch {
             worker: self,
             routing: &routing,
             event,
             message: &message,
-            received: &received,
+            received,
             routed: &routed,
             records: &lookup.records,
             lease,
@@ -355,13 +355,13 @@ impl<D: Deliver, P: Parking, H: WorkLease + Send + 'static> Dispatch<'_, D, P, A
                 received.map_err(|error| Undelivered::Failed(unattempted(error.to_string())))?;
             let selection = Selection {
                 name: &name,
-                message: &message.message,
+                message: message.message(),
                 cache: &message.cache,
                 has_passed,
                 version,
                 history: None,
             };
-            selection.deliver(&work, &received, origin, &*lease).await
+            selection.deliver(&work, received, origin, &*lease).await
         })
     }
 

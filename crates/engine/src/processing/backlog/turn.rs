@@ -69,7 +69,7 @@ impl<D: Deliver, P: Parking> EntryTurn<'_, D, P> {
         }
         let history = &work.telemetry.history.0;
         if history.is_enabled() && record.failure_at(&entry.position).is_none() {
-            history.message(self.shared.message.clone());
+            history.message(self.shared.message().clone());
         }
         let received = match (self.shared.read(), &entry.entry.failed) {
             (Err(error), _) => {
@@ -101,14 +101,14 @@ impl<D: Deliver, P: Parking> EntryTurn<'_, D, P> {
         }
         if record.is_held() {
             let entry = self.whole_entry();
-            return Box::pin(worker.route_held(record, &entry.entry, &received)).await;
+            return Box::pin(worker.route_held(record, &entry.entry, received)).await;
         }
-        self.attempt(&received).await
+        self.attempt(received).await
     }
 
     fn whole_entry(&self) -> PlacedEntry {
         let mut whole = self.entry.clone();
-        whole.entry.event.body = self.shared.message.body_text().into_owned();
+        whole.entry.event.body = self.shared.message().body_text().into_owned();
         whole
     }
 
@@ -134,7 +134,7 @@ impl<D: Deliver, P: Parking> EntryTurn<'_, D, P> {
             && record.lease.is_none();
         let selection = Selection {
             name,
-            message: &self.shared.message,
+            message: self.shared.message(),
             version: routing.version,
             history: record.failure_at(&entry.position),
             cache: &self.shared.cache,
@@ -186,7 +186,7 @@ impl<D: Deliver, P: Parking> EntryTurn<'_, D, P> {
         let name = &*record.id.destination;
         if !record.is_waiting()
             && rules
-                .handover_with(record, entry, || self.shared.message.clone())
+                .handover_with(record, entry, || self.shared.message().clone())
                 .is_some_and(|handover| handover.removal.is_some())
         {
             return Some(EntryResult::Blocked);

@@ -106,8 +106,7 @@ impl Scenario {
         work.backlog.take_if(|_| !has_backlog);
         let engine = Engine::with_processor(queue.clone(), None, Arc::new(work), Limits::default());
         let running = Arc::clone(&engine);
-        let running =
-            tokio::spawn(async move { running.pull_loop(&mut KeyTasks::default()).await });
+        let running = tokio::spawn(async move { running.pull_loop(&mut KeyTasks::start()).await });
         let backlog = engine.work.backlog_worker();
         let monitor = tokio::spawn(async move {
             while let Some(backlog) = &backlog {
