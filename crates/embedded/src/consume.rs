@@ -160,52 +160,8 @@ impl WriteBatch<'_, '_> {
         operation: &ConsumeOperation,
     ) -> Result<ConsumeResult, RecordError> {
         match operation {
-            ConsumeOperation::Receive(ReceiveOperation {
-                queue,
-                max,
-                capacity,
-                skipped,
-                hide_ms,
-                attempt,
-            }) => {
-                if self.index.limits() == LimitsStatus::Pending {
-                    self.log.counters.limited_from = Some(self.log.counters.next);
-                    self.index.begin_limits(self.log.counters.next);
-                }
-                self.expire(*queue);
-                let attempt = attempt.as_deref();
-                let ReceiveSelection {
-                    messages: selected,
-                    dead,
-                } = self.index.pick(
-                    *queue,
-                    (*max, *capacity, skipped),
-                    *hide_ms,
-                    attempt,
-                    self.now,
-                );
-                for (sequence, entry) in &selected {
-                    self.log
-                        .append(LogEntry::Received(*sequence, entry.receive));
-                }
-                for (sequence, entry) in dead {
-                    tracing::warn!(
-                        target: LOG_TARGET,
-                        sequence,
-                        receives = entry.receive.receives,
-                        "a message was moved to the dead-letter queue: it was received \
-                         `queue.embedded.max_receives` times without being deleted"
-                    );
-                    self.move_to(QueueId::Dead, sequence, entry)?;
-                }
-                let selected = selected
-                    .into_iter()
-                    .map(|(sequence, state)| SelectedMessage {
-                        sequence,
-                        state,
-                        message: None,
-                    });
-                Ok(ConsumeResult::Received(selected.collect()))
+            ConsumeOperation::Receive(receive) => {
+                self.receive(receive).map(ConsumeResult::Received)
             }
             ConsumeOperation::Delete(handles) => {
                 let each = handles.iter().map(|handle| self.delete(*handle, true));
@@ -242,6 +198,58 @@ impl WriteBatch<'_, '_> {
                 Ok(ConsumeResult::Removed(expired))
             }
         }
+    }
+
+    fn receive(
+        &mut self,
+        operation: &ReceiveOperation,
+    ) -> Result<Vec<SelectedMessage>, RecordError> {
+        let ReceiveOperation {
+            queue,
+            max,
+            capacity,
+            skipped,
+            hide_ms,
+            attempt,
+        } = operation;
+        if self.index.limits() == LimitsStatus::Pending {
+            self.log.counters.limited_from = Some(self.log.counters.next);
+            self.index.begin_limits(self.log.counters.next);
+        }
+        self.expire(*queue);
+        let attempt = attempt.as_deref();
+        let ReceiveSelection {
+            messages: selected,
+            dead,
+        } = self.index.pick(
+            *queue,
+            (*max, *capacity, skipped),
+            *hide_ms,
+            attempt,
+            self.now,
+        );
+        for (sequence, entry) in &selected {
+            self.log
+                .append(LogEntry::Received(*sequence, entry.receive));
+        }
+        for (sequence, entry) in dead {
+            tracing::warn!(
+                target: LOG_TARGET,
+                sequence,
+                receives = entry.receive.receives,
+                "a message was moved to the dead-letter queue: it was received \
+                 `queue.embedded.max_receives` times without being deleted"
+            );
+            self.move_to(QueueId::Dead, sequence, entry)?;
+        }
+        let selected = selected
+            .into_iter()
+            .map(|(sequence, state)| SelectedMessage {
+                sequence,
+                state,
+                message: None,
+            });
+        Ok(selected.collect())
     }
 
     fn delete(

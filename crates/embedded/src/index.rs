@@ -38,6 +38,10 @@ const MAX_MOVED: u64 = 4 << 20;
 /// the capacity that other groups may soon need.
 const MAX_SHARE: usize = 10;
 
+/// The size at which a receive selects no further group once it has as many messages as one in SQS, because the consumer's
+/// thread must read them all.
+const MAX_SELECTED: u64 = 1 << 20;
+
 /// The messages of both queues as they are read from the files, before they are indexed.
 #[derive(Default)]
 pub(super) struct StoredQueues {
@@ -227,8 +231,10 @@ impl MessageIndex {
         });
         let mut picked = ReceiveSelection::default();
         let mut moved = 0;
+        let mut selected_bytes = 0;
         while let available @ 1.. = max - picked.messages.len()
             && moved < MAX_MOVED
+            && (selected_bytes < MAX_SELECTED || picked.messages.len() < MAX_SHARE)
             && let Some(free) = line.next_group(available.min(share), skipped)
         {
             let is_dead = |sequence: &&u64| line.receive_state(**sequence).receives >= max_receives;
@@ -249,6 +255,8 @@ impl MessageIndex {
                         entry.first_received = now;
                     }
                 });
+                selected_bytes +=
+                    selected.map_or(0, |state| u64::from(state.entry.location.length));
                 picked
                     .messages
                     .extend(selected.map(|entry| (sequence, entry)));

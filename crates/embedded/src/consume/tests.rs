@@ -503,4 +503,24 @@ async fn a_large_body_is_in_use_until_its_dead_letter_is_deleted() {
     assert_eq!(scan.update(&embedded).unwrap(), Some([].into()));
 }
 
+#[tokio::test]
+async fn a_large_receive_limits_the_messages_of_one_group_and_the_bytes() {
+    let directory = tempfile::tempdir().unwrap();
+    let embedded = open(directory.path(), &ManualClock::at(NOON));
+    let request = ReceiveRequest {
+        max: 64,
+        capacity: Some(100),
+        ..receive_request(Duration::ZERO)
+    };
+    for (groups, size, expected) in [(1, 1, 10), (20, 1, 20), (20, 200_000, 10)] {
+        for n in 0..20 {
+            let key = format!("{groups} {size} {n}");
+            let group = format!("{groups} {size} {}", n % groups);
+            send_body(&embedded, &key, &group, "x".repeat(size)).await;
+        }
+        let received = embedded.receive(QueueId::Events, &request).await.unwrap();
+        assert_eq!(received.len(), expected, "{groups} groups, {size} bytes");
+    }
+}
+
 mod waiting;

@@ -74,7 +74,7 @@ impl WaitingReceives {
             }
             let waiting = self.receives.remove(at);
             if is_ready && !waiting.result.is_closed() {
-                let received = batch.consume(&ConsumeOperation::Receive(waiting.operation))?;
+                let received = ConsumeResult::Received(batch.receive(&waiting.operation)?);
                 served.push((waiting.result, WriteResult::Consumed(received)));
                 // The earlier receives do not know the new visibility timeouts yet.
                 at = 0;
