@@ -100,7 +100,7 @@ impl<D: Deliver> LiveRouting<D> {
         let Some(refresh) = self.refresh.get() else {
             return Some(TenantMode::Deliver);
         };
-        if self.erased_accounts.contains(event) {
+        if self.erased_accounts.discards(event) {
             return Some(TenantMode::Discard);
         }
         let (tenant, source) = source_of(event);

@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::{OnceLock, PoisonError, RwLock};
 
+use hookgate_delivery::clock::wall_ms;
 use hookgate_delivery::event::Event;
 use hookgate_message::Received;
 
@@ -30,16 +31,49 @@ impl ErasedAccounts {
 
     /// Returns whether a shared source's owner received an event before its account's tenant was deleted.
     pub fn contains(&self, event: &Event) -> bool {
-        let Some(deletions) = self.0.get() else {
-            return false;
+        self.later_deletion(event).is_some()
+    }
+
+    /// Like [`Self::contains`], unless the clock has been set back to before the deletion. New events would then match too.
+    pub(crate) fn discards(&self, event: &Event) -> bool {
+        self.later_deletion(event).is_some_and(|at| at <= wall_ms())
+    }
+
+    fn later_deletion(&self, event: &Event) -> Option<u64> {
+        let deletions = self.0.get()?.read().unwrap_or_else(PoisonError::into_inner);
+        let times = deletions.get(event.source().trim_start_matches('/'))?;
+        let event = Received::read_unresolved(&event.message).ok()?;
+        let deleted_at = *times.get(event.account()?)?;
+        (event.context.received_at < deleted_at).then_some(deleted_at)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use hookgate_delivery::testing::sample;
+    use hookgate_message::header::ACCOUNT;
+
+    use super::*;
+
+    #[test]
+    fn only_an_accounts_events_from_before_a_past_deletion_are_discarded() {
+        let event = |account: &str, at| {
+            let headers = format!(r#""headers":[["{ACCOUNT}","{account}"]],"generation""#);
+            sample("a", "e", 1)
+                .with(r#""generation""#, &headers)
+                .received(at)
         };
-        let deletions = deletions.read().unwrap_or_else(PoisonError::into_inner);
-        let Some(times) = deletions.get(event.source().trim_start_matches('/')) else {
-            return false;
-        };
-        Received::read_unresolved(&event.message).is_ok_and(|event| {
-            let deleted_at = event.account().and_then(|account| times.get(account));
-            deleted_at.is_some_and(|time| event.context.received_at < *time)
-        })
+        let source = event("1", 0).source().trim_start_matches('/').to_owned();
+        let erased = ErasedAccounts::default();
+        let now = wall_ms();
+        for (account, deleted_at) in [("1", now), ("2", now + 3_600_000)] {
+            erased.add(
+                &[(source.clone(), [account.into()].into())].into(),
+                deleted_at,
+            );
+        }
+        let events = [("1", now - 1), ("1", now), ("2", now), ("3", now - 1)];
+        let discarded = events.map(|(account, at)| erased.discards(&event(account, at)));
+        assert_eq!(discarded, [true, false, false, false]);
     }
 }

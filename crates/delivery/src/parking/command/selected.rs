@@ -7,6 +7,7 @@ use crate::event::Event;
 use crate::parking::backlog::Backlog;
 use crate::parking::backlog::key::{KeyBacklog, RemovalReason};
 use crate::parking::backlog::parked::ParkedScope;
+use crate::parking::backlog::record::KeyRecord;
 use crate::parking::backlog::store::{BacklogHandle, after_position, waiting_keys};
 use crate::parking::items::forget_items;
 use crate::parking::view::ParkedView;
@@ -33,7 +34,7 @@ impl<P: Parking, F: Fn(&Event) -> bool> Selection<'_, P, F> {
             for placed in &page {
                 let event = &placed.entry.event;
                 // A key that has been parked meanwhile is left to `drop_parked`, which lets it continue.
-                if !key.record().is_some_and(|record| record.is_waiting()) {
+                if !key.record().is_some_and(KeyRecord::is_waiting) {
                     return Ok(());
                 }
                 if !(self.is_selected)(event) {
