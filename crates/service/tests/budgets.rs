@@ -125,6 +125,10 @@ fn a_delivered_event_stays_within_its_budgets() {
         });
         while commits(&sequence_file) < before + COMMITS {
             assert!(started.elapsed() < TIMEOUT, "the message was not deleted");
+            #[expect(
+                clippy::disallowed_methods,
+                reason = "any other signal of the commit would allocate"
+            )]
             thread::sleep(Duration::from_millis(1));
         }
         let cost = region.change();
