@@ -84,6 +84,19 @@ impl<D> LiveRouting<D> {
 }
 
 impl<D: Deliver> LiveRouting<D> {
+    /// Like [`Self::tenant_mode`], and also discards the events of deleted tenants' accounts. The result therefore does not apply
+    /// to the other events of the key.
+    pub(crate) async fn event_mode(
+        &self,
+        event: &Event,
+        backlog: Option<&str>,
+    ) -> Option<TenantMode> {
+        if self.erased_accounts.discards(event) {
+            return Some(TenantMode::Discard);
+        }
+        self.tenant_mode(event, backlog).await
+    }
+
     /// Returns the mode of an event's tenant, or `None` if the tenant's current settings are unknown. `backlog` is the
     /// destination in whose backlog the event is.
     pub(crate) async fn tenant_mode(
@@ -100,9 +113,6 @@ impl<D: Deliver> LiveRouting<D> {
         let Some(refresh) = self.refresh.get() else {
             return Some(TenantMode::Deliver);
         };
-        if self.erased_accounts.discards(event) {
-            return Some(TenantMode::Discard);
-        }
         let (tenant, source) = source_of(event);
         let version = tenant_version(&event.message);
         let is_doubtful = version.is_some_and(|version| {

@@ -162,7 +162,7 @@ impl<D: Deliver, P: Parking, H: WorkLease + Send + 'static> Delivery<'_, D, P, H
         }
         let follows_held = lookup.records.iter().any(KeyRecord::is_held);
         while !is_finished(&lookup.done) {
-            match work.routing.tenant_mode(event, None).await {
+            match work.routing.event_mode(event, None).await {
                 Some(TenantMode::Deliver) if !follows_held => break,
                 Some(TenantMode::Discard) => return Ok(Some(Vec::new())),
                 Some(TenantMode::Deliver | TenantMode::Hold) | None => {}

@@ -61,7 +61,7 @@ impl<D: Deliver, P: Parking, H: WorkLease + Send + 'static> ParkedRetry<'_, D, P
         if was_routed && !has_been_held(event, &lookup.done) && !is_finished(&lookup.done) {
             // A held event is routed again when it is released, which would leave out a destination without a route. The key
             // therefore stays marked for retry instead.
-            match work.routing.tenant_mode(event, None).await {
+            match work.routing.event_mode(event, None).await {
                 Some(TenantMode::Deliver) if !lookup.records.iter().any(KeyRecord::is_held) => {}
                 Some(TenantMode::Discard) => {
                     return self.unpark(&parked, &[], false).await;

@@ -124,7 +124,7 @@ impl<B: Broker, D: Deliver, P: Parking> Engine<B, D, P> {
         let for_all = ParkedView::for_all(&*self.work.parking);
         let done = parking.done(event.idempotency_key()).await?;
         let is_parked = for_all.key(event.group()).await?.is_some();
-        let mode = self.work.routing.tenant_mode(event, None).await;
+        let mode = self.work.routing.event_mode(event, None).await;
         if mode == Some(TenantMode::Discard) || has_been_held(event, &done) {
             return Ok(WorkOutcome::Done {
                 is_noted: !done.is_empty(),

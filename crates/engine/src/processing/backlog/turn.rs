@@ -86,7 +86,7 @@ impl<D: Deliver, P: Parking> EntryTurn<'_, D, P> {
         if record.is_held() && !lease.lasts().await {
             return Ok(UNCHANGED);
         }
-        match work.routing.tenant_mode(event, Some(name)).await {
+        match work.routing.event_mode(event, Some(name)).await {
             Some(TenantMode::Deliver) => {}
             Some(TenantMode::Discard) => {
                 return self

@@ -439,3 +439,29 @@ async fn a_new_destination_waits_for_the_parked_events_that_are_routed_to_it() {
         .await;
     assert_eq!([fleet.seen("b"), fleet.seen("c")], [["e0", "e1"]; 2]);
 }
+
+#[tokio::test(start_paused = true)]
+async fn the_entries_behind_an_erased_accounts_event_are_handed_over_without_it() {
+    let fleet = Fleet::new(["a", "b", "c"].map(|name| (name, ms(1))));
+    fleet.destinations["a"].fail("e0", retry_after(3600), u32::MAX);
+    let account = r#""headers":[["ce-hookgateaccount","1"]],"generation""#;
+    let erased = sample("e", "e0", fleet.sequence.replace(1))
+        .with(r#""generation""#, account)
+        .with("/acme/", "/a/");
+    fleet.rig.queue.send(erased.received(wall_ms() - 1));
+    fleet.send("a", "e", "e1");
+    fleet
+        .run_scenario(async |work| {
+            let routing = &work.routing;
+            routing
+                .refresh
+                .get_or_init(|| Box::new(|_| Box::pin(async { true })));
+            sleep(seconds(5)).await;
+            let accounts = [("a/orders".into(), ["1".into()].into())];
+            routing.erased_accounts.add(&accounts.into(), wall_ms());
+            fleet.reload(work, route_all_to("c"));
+            sleep(seconds(20)).await;
+        })
+        .await;
+    assert_eq!(fleet.seen("c"), ["e1"]);
+}
