@@ -17,7 +17,7 @@ ARG RUST_VERSION=1.95.0
 FROM rust:${RUST_VERSION}-slim-bookworm AS build
 RUN apt-get update && apt-get install --yes --no-install-recommends ca-certificates curl python3 \
     && rm -rf /var/lib/apt/lists/* \
-    && rustup target add wasm32-unknown-unknown
+    && rustup target add wasm32-unknown-unknown && rustup component add llvm-tools
 WORKDIR /src
 COPY . .
 # The certificate authorities of Amazon RDS. AWS adds to this file, so it has no fixed checksum, and TLS authenticates it.
@@ -28,7 +28,7 @@ RUN [ -z "$RDS_BUNDLE_URL" ] || curl --fail --silent --show-error --output /rds.
 ARG TARGETARCH
 RUN --mount=type=cache,target=/usr/local/cargo/registry \
     --mount=type=cache,target=/src/target,id=hookgate-target-${TARGETARCH} \
-    cargo build --locked --profile dist --package hookgate --package hookgate-consumer --bins \
+    scripts/optimize.sh \
     && infra/package/tree.sh target/dist /tree \
     && infra/image/root.sh /tree hookgate /image ${RDS_BUNDLE_URL:+/rds.pem} \
     && infra/image/root.sh /tree hookgate-worker /worker ${RDS_BUNDLE_URL:+/rds.pem} \

@@ -102,11 +102,12 @@ install-check: setup ## Install gateway and worker with `cargo install --git`, a
 
 package: setup ## Build a .tar.gz and a .deb for this machine, with their checksums, into target/package (fully optimized)
 	@infra/package/version.sh
-	@scripts/timed.sh "the packaged programs" "an hour" cargo build --locked --profile dist -p hookgate -p hookgate-consumer --bins
+	@scripts/optimize.sh
 	@rm -rf $(TARGET)/package
 	@infra/package/build.sh $(TARGET)/dist $(TARGET)/package
 
-package-check: build ## Package the development build, check its contents, and send a delivery to the unpacked gateway
+package-check: build ## Try the training of the optimized build; package the development build, check its contents, and send a delivery to the unpacked gateway
+	@scripts/training.py $(TARGET)/debug --events 320
 	@infra/package/test.sh
 
 package-machine: package ## Install, upgrade and purge the packages in an empty Debian with systemd (needs root)
@@ -119,7 +120,12 @@ ifndef FILTER
 endif
 
 bench: backends plugins ## Measure throughput, latency and tenant isolation (prints Markdown, writes JSON to target/bench): BENCH_PROFILE=dist
+ifeq ($(BENCH_PROFILE),dist)
+	@scripts/optimize.sh
+	cargo build $(CARGO_FLAGS) --profile dist -p hookgate-bench --bins
+else
 	cargo build $(CARGO_FLAGS) --profile $(BENCH_PROFILE) -p hookgate -p hookgate-consumer -p hookgate-bench --bins
+endif
 	@tests/bench/end-to-end.sh
 	@tests/bench/end-to-end.sh postgres
 	@$(OPTIMIZED)/ladder postgres-depth 1000000

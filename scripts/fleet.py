@@ -1,4 +1,4 @@
-"""Runs Hookgate processes, PostgreSQL and an application on loopback ports, for `make demo-fleet` and `make infra-helm`."""
+"""Runs Hookgate processes, PostgreSQL and an application on loopback ports, for the demo, Helm and training scripts."""
 
 import hmac
 import json
@@ -109,6 +109,7 @@ class Application(ThreadingHTTPServer):
 
 class DeliveryHandler(BaseHTTPRequestHandler):
     server: Application
+    protocol_version = "HTTP/1.1"
 
     def handle(self) -> None:
         # A killed worker resets its connections.
@@ -119,6 +120,7 @@ class DeliveryHandler(BaseHTTPRequestHandler):
         length = int(self.headers.get("Content-Length", 0))
         body = self.rfile.read(length)
         if not body or len(body) < length:
+            self.close_connection = True
             return
         push = json.loads(body)
         delivery = Delivery(Event(push["repository"]["id"], push["number"]), self.path[1:], self.headers["Idempotency-Key"])
@@ -126,6 +128,8 @@ class DeliveryHandler(BaseHTTPRequestHandler):
             self.server.deliveries.append(delivery)
             self.send_response(204)
             self.end_headers()
+        else:
+            self.close_connection = True
 
     def log_message(self, *_: object) -> None:
         pass
@@ -213,10 +217,10 @@ class Fleet:
 
 
 @contextmanager
-def running_fleet() -> Iterator[Fleet]:
+def running_fleet(program: Path = HOOKGATE) -> Iterator[Fleet]:
     """Stops all processes at the end, also after SIGTERM. After a failure, prints their logs and exits with 1."""
-    if not HOOKGATE.exists():
-        sys.exit(f"{HOOKGATE} is missing\nhint: make build")
+    if not program.exists():
+        sys.exit(f"{program} is missing\nhint: make build")
     signal.signal(signal.SIGTERM, lambda number, _: sys.exit(128 + number))
     with ExitStack() as cleanup:
         fleet = Fleet(cleanup)

@@ -12,7 +12,7 @@ programs=$1 tree=$2 here=$(dirname "$0")
 [ -e "$tree" ] && fail "$tree already exists: remove it, or choose a path that does not exist"
 for name in hookgate hookgate-worker; do
     [ -x "$programs/$name" ] ||
-        fail "the program $programs/$name does not exist: run \`cargo build --profile dist --package hookgate --package hookgate-consumer\`"
+        fail "the program $programs/$name does not exist: run scripts/optimize.sh"
 done
 
 umask 022
@@ -20,7 +20,7 @@ share=$tree/share
 mkdir -p "$tree/bin" "$share/bash-completion/completions" "$share/zsh/site-functions" "$share/fish/vendor_completions.d"
 for name in hookgate hookgate-worker; do
     program=$tree/bin/$name
-    # Keeps function names for backtraces, but removes debug information, which is three quarters of the file.
+    # Keeps function names for backtraces, but removes debug information.
     strip --strip-debug -o "$program" "$programs/$name"
     chmod 0755 "$program"
     "$program" completions bash >"$share/bash-completion/completions/$name"
