@@ -1,8 +1,8 @@
 //! Lowers the cost of signing many similar requests of an SDK client.
 //!
 //! Signing is about half of the SDK's work for a small request, because it derives the key and normalizes the headers
-//! each time. Here the SDK signs one request per second. Requests that differ from it only in their body reuse its
-//! timestamp, scope and key, provided that these reproduce the SDK's signature. The SDK signs all other requests.
+//! each time. Here the SDK signs one request per operation and second. Requests that differ from it only in their body
+//! reuse its timestamp, scope and key, provided that these reproduce the SDK's signature. The SDK signs all other requests.
 
 #[cfg(test)]
 mod tests;
@@ -11,7 +11,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use arc_swap::ArcSwapOption;
+use arc_swap::ArcSwap;
 use aws_credential_types::Credentials;
 use aws_runtime::auth::sigv4::{SCHEME_ID, SigV4Signer};
 use aws_sigv4::sign::v4::generate_signing_key;
@@ -32,6 +32,9 @@ use ring::hmac;
 /// How long a timestamp is reused. This is also its resolution.
 const LIFETIME: Duration = Duration::from_secs(1);
 
+/// The number of operations that can have a template at the same time. A worker alternates between several.
+const MAX_TEMPLATES: usize = 8;
+
 const LENGTH: &str = "content-length";
 const DATE: &str = "x-amz-date";
 const TOKEN: &str = "x-amz-security-token";
@@ -39,7 +42,7 @@ const AUTHORIZATION: &str = "authorization";
 
 /// Signature Version 4 for one client, to be passed to `push_auth_scheme` of its configuration.
 #[derive(Default)]
-pub struct CachingSigner(ArcSwapOption<SignedTemplate>);
+pub struct CachingSigner(ArcSwap<Vec<Arc<SignedTemplate>>>);
 
 impl fmt::Debug for CachingSigner {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -72,18 +75,20 @@ impl Sign for CachingSigner {
     ) -> Result<(), BoxError> {
         let now = components.time_source().unwrap_or_default().now();
         let cached = self.0.load();
-        let template = cached.as_deref().filter(|it| it.is_current(now, identity));
-        if let Some(template) = template
-            && template.matches(request)
+        let current = || cached.iter().filter(|it| it.is_current(now, identity));
+        if let Some(template) = current().find(|it| it.matches(request))
             && let Some(authorization) = template.authorization(request)
         {
             return template.add_headers(request, &authorization);
         }
-        let unsigned = template.is_none().then(|| request.headers().clone());
+        let unsigned = (current().count() < MAX_TEMPLATES).then(|| request.headers().clone());
         SigV4Signer.sign_http_request(request, identity, endpoint, components, config)?;
-        if let Some(unsigned) = unsigned {
-            self.0
-                .store(SignedTemplate::new(request, unsigned, identity, now).map(Arc::new));
+        if let Some(unsigned) = unsigned
+            && let Some(template) = SignedTemplate::new(request, unsigned, identity, now)
+        {
+            // This may drop a template that another thread has just added. Its next request adds it again.
+            let templates = current().cloned().chain([Arc::new(template)]);
+            self.0.store(Arc::new(templates.collect()));
         }
         Ok(())
     }

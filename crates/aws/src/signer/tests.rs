@@ -115,6 +115,34 @@ async fn another_body_within_a_second_is_signed_with_the_first_timestamp() {
 }
 
 #[tokio::test]
+async fn alternating_operations_each_reuse_their_own_timestamp() {
+    let caching_client = client(Config::builder().push_auth_scheme(CachingSigner::default()));
+    let plain_client = client(Config::builder());
+    let operations = ["a", "b", "c", "d", "e", "f", "g", "h", "i"];
+    assert_eq!(operations.len(), MAX_TEMPLATES + 1);
+    // The second round reuses the templates of the first. They have expired by the third.
+    for (ms, template_ms) in [(900, 900), (1500, 900), (2900, 2900), (3500, 2900)] {
+        for (index, header) in operations.into_iter().enumerate() {
+            let call = |ms| Call {
+                ms,
+                header,
+                ..FIRST
+            };
+            let signed_ms = if index < MAX_TEMPLATES {
+                template_ms
+            } else {
+                ms
+            };
+            assert_eq!(
+                headers(&caching_client, call(ms)).await,
+                headers(&plain_client, call(signed_ms)).await,
+                "{header} at {ms}"
+            );
+        }
+    }
+}
+
+#[tokio::test]
 async fn any_other_difference_is_left_to_the_sdk() {
     let changes: [fn(&mut Call); 6] = [
         |call| call.ms = 1900,
