@@ -57,9 +57,10 @@ build() {
 install_profdata
 # Fat LTO takes more than 10 GiB, and thin LTO about 6.
 memory=$(memory_gib)
-if [ -z "${CARGO_PROFILE_DIST_LTO:-}" ] && [ "${memory:-12}" -lt 12 ]; then
+if [ "${memory:-12}" -ge 12 ]; then
+    export CARGO_PROFILE_DIST_LTO=${CARGO_PROFILE_DIST_LTO:-fat}
+elif [ -z "${CARGO_PROFILE_DIST_LTO:-}" ]; then
     say "using thin LTO, because fat LTO needs 12 GiB of memory and only $memory GiB are available"
-    export CARGO_PROFILE_DIST_LTO=thin
 fi
 # The instrumentation is added before LTO, which would only make this stage slower.
 build "the instrumented programs" "15 minutes" -Cprofile-generate -Clto=off -Clinker-plugin-lto=no -Cembed-bitcode=no
