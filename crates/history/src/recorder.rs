@@ -197,6 +197,13 @@ impl Recorder {
             && !shared.progress.borrow().is_behind
     }
 
+    /// Waits up to a second until [`Self::is_opening`] ends, so that a command finds the store of a process that is ready.
+    pub async fn wait_until_open(&self) {
+        let mut progress = self.0.shared.progress.subscribe();
+        let opened = async { while self.is_opening() && progress.changed().await.is_ok() {} };
+        let _ = timeout(FLUSH_TIMEOUT, opened).await;
+    }
+
     /// Records to an existing store without creating anything in it. This is for commands, which may run as another user.
     pub fn attach(&self, location: Location) {
         self.set_target(Some((location, None)));

@@ -416,6 +416,8 @@ impl Service {
         let _traces = hookgate_trace::start("hookgate");
         let access = std::mem::take(&mut self.access);
         let consumers = std::mem::take(&mut self.consumers);
+        self.runtime
+            .block_on(self.gateway.log.history.wait_until_open());
         let served = self.serve_all(access, consumers, on_listening);
         let served = self.runtime.block_on(served);
         self.runtime.shutdown_timeout(SHUTDOWN_TIMEOUT);

@@ -215,7 +215,10 @@ impl Writer {
             (closed, Some(_)) => closed.insert(open_for_recording(shared, location)?),
             (closed, None) => closed.insert(HistoryStore::open(location)?),
         };
-        shared.has_opened.store(true, Relaxed);
+        if !shared.has_opened.swap(true, Relaxed) {
+            // Wakes `Recorder::wait_until_open` before the maintenance, which can take long.
+            shared.progress.send_modify(|_| {});
+        }
         if let Some(retention) =
             retention.filter(|_| is_due || self.written_bytes >= self.partition_size / 4)
         {

@@ -37,6 +37,22 @@ fn gap_after_recovery(site: &Site, runtime: &Runtime, count: usize) -> Gap {
     panic!("the store does not have {count} events and one gap");
 }
 
+#[test]
+fn a_new_store_exists_after_waiting_until_it_is_open() {
+    let directory = tempfile::tempdir().unwrap();
+    let location = Location::Directory(directory.path().join("history"));
+    let (recorder, runtime) = recorder(&location);
+    runtime.block_on(async {
+        // A running blocking task stops the paused clock, so a slow disk cannot cause the timeout.
+        tokio::time::pause();
+        let (_running, finished) = std::sync::mpsc::channel::<()>();
+        tokio::task::spawn_blocking(move || finished.recv_timeout(Duration::from_mins(1)));
+        recorder.wait_until_open().await;
+    });
+    assert!(!recorder.is_opening());
+    HistoryStore::open(&location).unwrap();
+}
+
 contract! {
     fn closing_stores_the_remaining_records_and_counts(site) {
         let mut store = site.store();
