@@ -73,7 +73,8 @@ run() {
         { grep --text --line-buffered '' || true; } | tee -a "$work/log"
 }
 
-# Repeats the end of each failed test's output, because CI systems may keep only the end of a log.
+# Repeats the end of each failed test's output, because CI systems may keep only the end of a log. Leaves out
+# backtraces, which would displace the message.
 repeat_failures() {
     awk '/^---- .* stdout ----$/ || /^failures:$/ {
             if (heading) print heading
@@ -82,6 +83,9 @@ repeat_failures() {
             count = 0
             next
         }
+        /^stack backtrace:$|^note: Some details are omitted/ { in_backtrace = /^stack/; next }
+        in_backtrace && /^ +([0-9]+: |at )/ { next }
+        { in_backtrace = 0 }
         heading && NF { lines[count++] = substr($0, 1, 300) }' "$work/log"
 }
 

@@ -1,9 +1,11 @@
 """scripts/test.sh runs each test in exactly one level, and reports what would otherwise go unnoticed."""
 
+import os
 import re
 import tempfile
 import unittest
 from pathlib import Path
+from unittest import mock
 
 from checkout import Checkout
 
@@ -80,6 +82,15 @@ class Levels(unittest.TestCase):
         self.passed("test", "whole", status=1)
         report = self.printed.split("The slowest tests:")[1]
         self.assertRegex(report, r"---- whole stdout ----\n(line\n)+last\n")
+
+    def test_a_backtrace_does_not_displace_the_message_in_the_report(self):
+        nest = 'fn nest(n: u8) { assert!(n > 0, "the cause"); nest(n - 1) }'
+        self.checkout.write("tests/e2e.rs", nest + "#[test] fn whole() { nest(50) }")
+        with mock.patch.dict(os.environ, RUST_BACKTRACE="1"):
+            self.passed("test", "whole", status=1)
+        log, report = self.printed.split("The slowest tests:")
+        self.assertIn("e2e::nest", log)
+        self.assertRegex(report, r"panicked at .*\nthe cause\nFAILED: whole\n")
 
     def test_a_process_that_outlives_the_tests_fails_the_run(self):
         self.write_test_that_runs("sleep 600 >/dev/null 2>&1 &")
