@@ -4,6 +4,7 @@
 mod activity;
 pub mod admin;
 mod api;
+mod bind;
 mod budget;
 pub mod client;
 mod connection;
@@ -44,6 +45,7 @@ use activity::{
 };
 use peers::{PeerConnections, PeerSlot};
 
+pub use bind::{ListenError, listen};
 pub use connection::ConnectionInfo;
 pub use ingress::{Ingress, route};
 
@@ -103,42 +105,6 @@ impl Default for ConnectionLimits {
             memory_budget: 256 << 20,
         }
     }
-}
-
-/// The error returned when a listener cannot bind to its address.
-#[derive(Debug, thiserror::Error)]
-#[error("cannot listen on {address}: {reason}\nhint: {}", hint(reason, *.address, .key))]
-pub struct ListenError {
-    address: SocketAddr,
-    key: &'static str,
-    #[source]
-    reason: std::io::Error,
-}
-
-fn hint(reason: &std::io::Error, address: SocketAddr, key: &str) -> String {
-    match reason.kind() {
-        std::io::ErrorKind::AddrInUse => {
-            format!(
-                "another process is using port {}; stop it or choose another `{key}`",
-                address.port()
-            )
-        }
-        std::io::ErrorKind::PermissionDenied => {
-            "ports below 1024 need the capability CAP_NET_BIND_SERVICE".into()
-        }
-        _ => format!("check the address in `{key}`"),
-    }
-}
-
-/// Binds a listener to `address`. `key` is the configuration key that error messages refer to.
-pub async fn listen(address: SocketAddr, key: &'static str) -> Result<TcpListener, ListenError> {
-    TcpListener::bind(address)
-        .await
-        .map_err(|reason| ListenError {
-            address,
-            key,
-            reason,
-        })
 }
 
 /// Adds `Connection: close` to an HTTP/1 response if the request body was not fully read. The rest of the body could

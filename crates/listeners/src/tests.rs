@@ -40,18 +40,17 @@ fn limits() -> ConnectionLimits {
     }
 }
 
-async fn rig(limits: ConnectionLimits) -> TestServer {
-    rig_with(limits, None).await
+fn rig(limits: ConnectionLimits) -> TestServer {
+    rig_with(limits, None)
 }
 
-async fn rig_with(limits: ConnectionLimits, tls: Option<ListenerTls>) -> TestServer {
+fn rig_with(limits: ConnectionLimits, tls: Option<ListenerTls>) -> TestServer {
     rig_on(limits, tls, |clock| {
         MemoryPair::new(clock, Duration::from_secs(300))
     })
-    .await
 }
 
-async fn rig_on<B: Backend>(
+fn rig_on<B: Backend>(
     limits: ConnectionLimits,
     tls: Option<ListenerTls>,
     backend: impl FnOnce(&SharedClock) -> B,
@@ -73,7 +72,7 @@ async fn rig_on<B: Backend>(
     ));
     let gateway = Arc::new(gateway);
     let ingress = Ingress::new(Arc::clone(&gateway), limits.clone());
-    let (address, stop) = start(ingress, tls, limits, telemetry).await;
+    let (address, stop) = start(ingress, tls, limits, telemetry);
     TestServer {
         address,
         gateway,
@@ -83,14 +82,14 @@ async fn rig_on<B: Backend>(
 }
 
 /// Serves on a free port until the returned sender is dropped.
-async fn start(
+fn start(
     handler: impl RequestHandler,
     tls: Option<ListenerTls>,
     limits: ConnectionLimits,
     telemetry: Arc<Telemetry>,
 ) -> (SocketAddr, oneshot::Sender<()>) {
     let any_port = "127.0.0.1:0".parse().unwrap();
-    let listener = listen(any_port, "server.listen").await.unwrap();
+    let listener = listen(any_port, "server.listen").unwrap();
     let address = listener.local_addr().unwrap();
     let (stop, stopped) = oneshot::channel::<()>();
     let stopped = async { stopped.await.unwrap_or_default() };
@@ -157,7 +156,7 @@ fn content(response: &str) -> &str {
 
 #[tokio::test]
 async fn a_body_reaches_the_plugin_and_the_queue_as_it_was_sent() {
-    let rig = rig(limits()).await;
+    let rig = rig(limits());
     let body = b"{\"a\": 100.50, \"b\":\"\xff\xfe \\u00e9\"}\r\n";
     let response = rig
         .request("POST /in/t/s/x%2Fy/?q=%41+b HTTP/1.1", body)
@@ -184,7 +183,7 @@ async fn a_body_reaches_the_plugin_and_the_queue_as_it_was_sent() {
 
 #[tokio::test]
 async fn a_chunked_body_is_put_together_and_cut_at_the_limit() {
-    let rig = rig(limits()).await;
+    let rig = rig(limits());
     let head = "POST /in/t/s HTTP/1.1\r\ntransfer-encoding: chunked";
     let response = rig.request(head, b"3\r\nabc\r\n2\r\nde\r\n0\r\n\r\n").await;
     assert_eq!(
@@ -205,7 +204,7 @@ async fn a_chunked_body_is_put_together_and_cut_at_the_limit() {
 
 #[tokio::test]
 async fn an_announced_body_above_the_limit_is_rejected_before_it_is_read() {
-    let rig = rig(limits()).await;
+    let rig = rig(limits());
     let head =
         b"POST /in/t/s HTTP/1.1\r\nhost: x\r\nconnection: close\r\ncontent-length: 4097\r\n\r\n";
     assert_eq!(status(&rig.exchange(head).await), "413");
@@ -213,7 +212,7 @@ async fn an_announced_body_above_the_limit_is_rejected_before_it_is_read() {
 
 #[tokio::test]
 async fn a_body_that_ends_early_or_never_comes_is_never_accepted() {
-    let rig = rig(limits()).await;
+    let rig = rig(limits());
     let head =
         b"POST /in/t/s HTTP/1.1\r\nhost: x\r\nconnection: close\r\ncontent-length: 10\r\n\r\nabc";
     assert_eq!(status(&rig.exchange(head).await), "408", "it never comes");
@@ -231,14 +230,14 @@ async fn any_number_of_connections_may_be_allowed() {
         max_connections: usize::MAX,
         ..limits()
     };
-    let rig = rig(unlimited).await;
+    let rig = rig(unlimited);
     let response = rig.request("POST /in/t/s HTTP/1.1", b"{}").await;
     assert_eq!(status(&response), "202", "{response}");
 }
 
 #[tokio::test]
 async fn a_head_that_never_ends_closes_the_connection() {
-    let rig = rig(limits()).await;
+    let rig = rig(limits());
     let response = rig
         .exchange(b"POST /in/t/s HTTP/1.1\r\nhost: x\r\nx-slow: ")
         .await;
@@ -247,7 +246,7 @@ async fn a_head_that_never_ends_closes_the_connection() {
 
 #[tokio::test]
 async fn oversized_request_heads_get_an_error_response() {
-    let rig = rig(limits()).await;
+    let rig = rig(limits());
     let large = format!("POST /in/t/s HTTP/1.1\r\nx-large: {}", "x".repeat(9000));
     assert_eq!(status(&rig.request(&large, b"{}").await), "431");
     let many: String = (0..21).map(|n| format!("\r\nx-{n}: 1")).collect();
@@ -258,7 +257,7 @@ async fn oversized_request_heads_get_an_error_response() {
 
 #[tokio::test]
 async fn unknown_tenants_and_sources_cannot_be_distinguished() {
-    let rig = rig(limits()).await;
+    let rig = rig(limits());
     let mut answers = Vec::new();
     for path in ["/in/t/other", "/in/other/s", "/in/t", "/", "/in/T/s"] {
         let response = rig.request(&format!("POST {path} HTTP/1.1"), b"{}").await;
@@ -271,7 +270,7 @@ async fn unknown_tenants_and_sources_cannot_be_distinguished() {
 
 #[tokio::test]
 async fn methods_that_providers_use_reach_the_plugin_and_others_are_rejected() {
-    let rig = rig(limits()).await;
+    let rig = rig(limits());
     for method in ["GET", "HEAD", "OPTIONS", "POST", "PUT", "PATCH"] {
         let response = rig
             .request(&format!("{method} /in/t/s?m={method} HTTP/1.1"), b"")
@@ -292,7 +291,7 @@ async fn methods_that_providers_use_reach_the_plugin_and_others_are_rejected() {
 
 #[tokio::test]
 async fn headers_are_seen_whatever_their_case_and_with_all_their_values() {
-    let rig = rig(limits()).await;
+    let rig = rig(limits());
     let head = "POST /in/t/s HTTP/1.1\r\nX-SIG: a\r\nx-sig: b\r\nX-Sig: caf\u{e9}";
     assert_eq!(status(&rig.request(head, b"{}").await), "202");
     let values: Vec<_> = rig
@@ -314,9 +313,8 @@ async fn headers_are_seen_whatever_their_case_and_with_all_their_values() {
 
 #[tokio::test]
 async fn a_port_that_is_taken_is_reported_with_a_hint() {
-    let rig = rig(limits()).await;
+    let rig = rig(limits());
     let refused = listen(rig.address, "server.listen")
-        .await
         .unwrap_err()
         .to_string();
     let port = rig.address.port();
@@ -365,7 +363,7 @@ async fn http2_in_clear_carries_many_deliveries_on_one_connection() {
         memory_budget: 1 << 20,
         ..limits()
     };
-    let rig = rig(roomy).await;
+    let rig = rig(roomy);
     let stream = TcpStream::connect(rig.address).await.unwrap();
     assert_eq!(deliver_http2(stream, 50).await, [202; 50]);
     assert_eq!(rig.messages(), 50);
@@ -373,7 +371,7 @@ async fn http2_in_clear_carries_many_deliveries_on_one_connection() {
 
 #[tokio::test]
 async fn an_http2_preface_that_comes_in_pieces_is_recognized_and_one_that_stalls_is_closed() {
-    let rig = rig(limits()).await;
+    let rig = rig(limits());
     let mut stream = TcpStream::connect(rig.address).await.unwrap();
     for piece in [
         b"PRI * HT".as_slice(),
@@ -438,7 +436,7 @@ fn certificate(directory: &std::path::Path) -> (PemFiles, rustls::ClientConfig) 
 async fn tls_serves_http2_or_http1_as_the_client_asks() {
     let directory = tempfile::tempdir().unwrap();
     let (files, mut client) = certificate(directory.path());
-    let rig = rig_with(limits(), Some(files.load().unwrap())).await;
+    let rig = rig_with(limits(), Some(files.load().unwrap()));
     for (asks, gets) in [
         (vec!["h2", "http/1.1"], "h2"),
         (vec!["http/1.1"], "http/1.1"),
@@ -468,7 +466,7 @@ async fn tls_serves_http2_or_http1_as_the_client_asks() {
 async fn a_client_that_never_finishes_its_handshake_is_closed() {
     let directory = tempfile::tempdir().unwrap();
     let (files, _) = certificate(directory.path());
-    let rig = rig_with(limits(), Some(files.load().unwrap())).await;
+    let rig = rig_with(limits(), Some(files.load().unwrap()));
     assert_eq!(
         read_all(&mut TcpStream::connect(rig.address).await.unwrap()).await,
         ""

@@ -61,7 +61,7 @@ impl ConsumerListenerConfig {
     }
 
     /// Binds the listener. Returns `None` if no listener is configured or the queue is not embedded.
-    pub(super) async fn open(
+    pub(super) fn open(
         self,
         tls: Option<ListenerTls>,
         queues: Option<Arc<Embedded>>,
@@ -72,7 +72,7 @@ impl ConsumerListenerConfig {
         let (Some(address), Some(queues)) = (self.address, queues) else {
             return Ok(None);
         };
-        let listener = hookgate_listeners::listen(address, "queue.listen.address").await?;
+        let listener = hookgate_listeners::listen(address, "queue.listen.address")?;
         let clock = Arc::clone(clock);
         let telemetry = Arc::clone(telemetry);
         let handler = SqsHandler::new(queues, payloads, self.keys, clock, telemetry, tls.is_some());

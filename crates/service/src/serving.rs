@@ -58,30 +58,26 @@ impl Service {
         let settings = self.settings_without_sources();
         let (ingress, admin_key) = match settings.role {
             Role::All | Role::Gateway => (
-                hookgate_listeners::listen(settings.listen, "server.listen")
-                    .await
-                    .map(Some),
+                hookgate_listeners::listen(settings.listen, "server.listen").map(Some),
                 "admin.listen",
             ),
             Role::Worker => (Ok(None), "worker.admin_listen"),
         };
         let ingress = ingress.map_err(|error| ServiceError::from_error(&error))?;
-        let admin = hookgate_listeners::listen(settings.admin_listen, admin_key).await;
+        let admin = hookgate_listeners::listen(settings.admin_listen, admin_key);
         let admin = admin.map_err(|error| ServiceError::from_error(&error))?;
         let clock = &self.gateway.clock;
         let telemetry = &self.gateway.telemetry;
         let consumed = self.gateway.backend.consumed();
-        let consumers = consumers
-            .open(
-                self.certificates.for_listener(TlsListener::Queue),
-                consumed,
-                self.gateway.messages.payloads.clone(),
-                clock,
-                telemetry,
-            )
-            .await;
+        let consumers = consumers.open(
+            self.certificates.for_listener(TlsListener::Queue),
+            consumed,
+            self.gateway.messages.payloads.clone(),
+            clock,
+            telemetry,
+        );
         let consumers = consumers.map_err(|error| ServiceError::from_error(&error))?;
-        let api = self.listen_for_api(&settings, ingress.as_ref()).await?;
+        let api = self.listen_for_api(&settings, ingress.as_ref())?;
         let hangup =
             signal(SignalKind::hangup()).map_err(|error| ServiceError::from_error(&error))?;
         let signals = StopSignals::new().map_err(|error| ServiceError::from_error(&error))?;
@@ -134,7 +130,7 @@ impl Service {
     }
 
     /// Opens the management API's listener, if the API is on and this process is a gateway.
-    async fn listen_for_api(
+    fn listen_for_api(
         &self,
         settings: &Settings,
         ingress: Option<&TcpListener>,
@@ -143,7 +139,7 @@ impl Service {
         else {
             return Ok(None);
         };
-        let listener = hookgate_listeners::listen(api_settings.listen, "api.listen").await;
+        let listener = hookgate_listeners::listen(api_settings.listen, "api.listen");
         let listener = listener.map_err(|error| ServiceError::from_error(&error))?;
         api.listens_at(
             url(ingress, settings.is_tls),

@@ -104,7 +104,7 @@ pub(crate) struct Server {
     /// Minimum rate at which a body must arrive after its first 5 seconds. Default `"1KiB/s"`. `"0B/s"` disables the
     /// limit. Slower requests get 408.
     pub min_body_rate: Rate,
-    /// Maximum number of open connections. Default 10000. Further connections wait to be accepted.
+    /// Maximum number of open connections. Default 10000. Further connections wait to be accepted, up to the kernel's `net.core.somaxconn`.
     pub max_connections: usize,
     /// Maximum number of open connections from one IP address. An IPv6 /64 network counts as one address. Further
     /// connections are closed. Trusted proxies are exempt, but the address in a PROXY header counts. Default 0 (no limit).

@@ -114,7 +114,7 @@ impl RecordCommand {
         if to.addresses.contains(&connectable(listen)) {
             return Err(RecordError::Round(listen));
         }
-        let listener = hookgate_listeners::listen(listen, "--listen").await?;
+        let listener = hookgate_listeners::listen(listen, "--listen")?;
         let files = Recordings::open(&self.out);
         let mut keeper = RecordingWriter {
             files: files.map_err(|error| RecordError::Folder(self.out.clone(), error))?,

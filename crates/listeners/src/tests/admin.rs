@@ -19,7 +19,7 @@ struct Operators {
 }
 
 async fn operators(access: AdminAccess) -> Operators {
-    let rig = rig(limits()).await;
+    let rig = rig(limits());
     let request = ClaimRequest {
         key: "claimed".into(),
         token: ClaimToken::new(),
@@ -35,7 +35,7 @@ async fn operators(access: AdminAccess) -> Operators {
     assert!(matches!(claimed, ClaimResult::Owner(_)));
     let admin = AdminHandler::new(Arc::clone(&rig.gateway), Arc::default(), access);
     let telemetry = Arc::clone(&rig.gateway.telemetry);
-    let (address, stop) = start(admin, None, limits(), telemetry).await;
+    let (address, stop) = start(admin, None, limits(), telemetry);
     Operators {
         address,
         rig,

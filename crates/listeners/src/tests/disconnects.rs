@@ -100,7 +100,7 @@ impl Backend for Gated {
     }
 }
 
-async fn gated(gate: Gate) -> TestServer<Gated> {
+fn gated(gate: Gate) -> TestServer<Gated> {
     let roomy = ConnectionLimits {
         memory_budget: 1 << 20,
         ..limits()
@@ -111,7 +111,6 @@ async fn gated(gate: Gate) -> TestServer<Gated> {
         reached: Semaphore::new(0),
         opened: Semaphore::new(0),
     })
-    .await
 }
 
 const REQUEST: &[u8] =
@@ -156,7 +155,7 @@ async fn a_leader_that_hangs_up_at_any_step_in_any_way_leaves_its_event_and_its_
     use Gate::{AfterClaim, AfterSend, BeforeClaim, BeforeSend, BeforeSettle};
     for gate in [BeforeClaim, AfterClaim, BeforeSend, AfterSend, BeforeSettle] {
         for mode in [Hangup::Fin, Hangup::Rst, Hangup::RstStream] {
-            let rig = Arc::new(gated(gate).await);
+            let rig = Arc::new(gated(gate));
             deliver_and_hang_up(&rig, mode).await;
             let followers: Vec<_> = (0..FOLLOWERS)
                 .map(|_| {

@@ -14,7 +14,7 @@ const CLOSE: &str = "connection: close\r\n";
 
 #[tokio::test]
 async fn a_body_that_is_not_read_closes_the_connection_and_says_so() {
-    let rig = rig(limits()).await;
+    let rig = rig(limits());
     let body = "content-length: 5\r\n\r\nhello";
     let large = "content-length: 4097\r\n\r\nh";
     let slow = "content-length: 5\r\n\r\nh";
@@ -33,7 +33,7 @@ async fn a_body_that_is_not_read_closes_the_connection_and_says_so() {
 
 #[tokio::test]
 async fn a_connection_whose_requests_were_read_stays_open() {
-    let rig = rig(limits()).await;
+    let rig = rig(limits());
     let nobody = "GET /in/t/none HTTP/1.1\r\nhost: x\r\n\r\n";
     let taken = "POST /in/t/s HTTP/1.1\r\nhost: x\r\ncontent-length: 2\r\n\r\n{}";
     let answers = all(&rig, [nobody, taken, nobody].concat().as_bytes()).await;
@@ -48,7 +48,7 @@ async fn a_body_of_exactly_the_limit_is_taken_and_one_byte_more_is_not() {
         memory_budget: 1 << 20,
         ..limits()
     };
-    let rig = rig(roomy).await;
+    let rig = rig(roomy);
     let body = vec![b'x'; 4096];
     let response = rig.request("POST /in/t/s HTTP/1.1", &body).await;
     assert_eq!(status(&response), "202", "{response}");

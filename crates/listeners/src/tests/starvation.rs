@@ -76,7 +76,7 @@ fn heads(rig: &TestServer) -> usize {
 
 #[tokio::test]
 async fn bodies_that_were_announced_and_never_sent_take_nothing_from_another_tenant() {
-    let rig = rig(long_timeouts()).await;
+    let rig = rig(long_timeouts());
     let ways = ["transfer-encoding: chunked", "content-length: 1048576"];
     let mut open = Vec::new();
     for n in 0..512 {
@@ -100,7 +100,7 @@ async fn bodies_that_were_announced_and_never_sent_take_nothing_from_another_ten
 
 #[tokio::test]
 async fn two_http2_connections_with_all_their_streams_open_take_nothing_from_another_tenant() {
-    let rig = rig(long_timeouts()).await;
+    let rig = rig(long_timeouts());
     let mut open = Vec::new();
     for _ in 0..2 {
         let (mut sender, _) = http2_to(&rig).await;
@@ -128,8 +128,7 @@ async fn a_source_that_is_flooded_with_parts_of_bodies_takes_no_more_than_its_pa
         max_body: 4096,
         memory_budget: 256 << 10,
         ..long_timeouts()
-    })
-    .await;
+    });
     let refused = Arc::new(AtomicUsize::new(0));
     let mut floods = Vec::new();
     for _ in 0..SENDERS {
@@ -168,8 +167,7 @@ async fn requests_in_flight_are_bounded_whatever_they_hold() {
     let rig = rig(ConnectionLimits {
         max_requests: 8,
         ..long_timeouts()
-    })
-    .await;
+    });
     let head = b"POST /in/t/s HTTP/1.1\r\nhost: x\r\ntransfer-encoding: chunked\r\n\r\n";
     let mut open = Vec::new();
     for _ in 0..2 {
@@ -190,8 +188,7 @@ async fn a_body_that_trickles_is_cut_off_long_before_its_time_is_over() {
         body_grace: Duration::from_millis(200),
         min_body_rate: 1000,
         ..long_timeouts()
-    })
-    .await;
+    });
     let stream = TcpStream::connect(rig.address).await.unwrap();
     let (mut from, mut to) = stream.into_split();
     let head =
@@ -222,8 +219,7 @@ async fn an_idle_http2_connection_that_answers_pings_is_closed_and_one_with_a_st
         // Also the interval at which a connection with a stream is checked for having become idle.
         header_timeout: Duration::from_secs(3),
         ..long_timeouts()
-    })
-    .await;
+    });
     let (_idle, closed) = http2_to(&rig).await;
     let (mut busy, still_open) = http2_to(&rig).await;
     let (body, receiver) = mpsc::unbounded_channel();
@@ -266,8 +262,7 @@ async fn a_quiet_connection_is_kept_for_longer_than_a_head_may_take_and_a_slow_h
     let rig = rig(ConnectionLimits {
         header_timeout: Duration::from_millis(200),
         ..long_timeouts()
-    })
-    .await;
+    });
     let mut quiet = TcpStream::connect(rig.address).await.unwrap();
     sleep(Duration::from_millis(500)).await;
     send_request(&mut quiet).await;
@@ -285,8 +280,7 @@ async fn a_connection_without_requests_is_eventually_closed() {
     let rig = rig(ConnectionLimits {
         idle_timeout: Duration::from_millis(200),
         ..long_timeouts()
-    })
-    .await;
+    });
     let mut unused = TcpStream::connect(rig.address).await.unwrap();
     let mut used = TcpStream::connect(rig.address).await.unwrap();
     send_request(&mut used).await;
@@ -300,8 +294,7 @@ async fn where_connections_run_out_the_longest_idle_goes_first() {
     let rig = rig(ConnectionLimits {
         max_connections: 3,
         ..long_timeouts()
-    })
-    .await;
+    });
     let connect = || TcpStream::connect(rig.address);
     let mut busy = connect().await.unwrap();
     busy.write_all(b"POST /in/t/s HTTP/1.1\r\nhost: x\r\ncontent-length: 2\r\n\r\n{")
@@ -326,8 +319,7 @@ async fn an_address_with_as_many_connections_as_it_may_have_gets_no_more() {
     let rig = rig(ConnectionLimits {
         max_connections_per_address: 2,
         ..long_timeouts()
-    })
-    .await;
+    });
     let connect = || TcpStream::connect(rig.address);
     let held = [connect().await.unwrap(), connect().await.unwrap()];
     until("both are open", || {
