@@ -19,14 +19,13 @@ use std::time::Duration;
 
 use aws_config::SdkConfig;
 use aws_sdk_sqs::Client;
-use hookgate_aws::batch::Batcher;
 use hookgate_aws::{AwsHttpClient, AwsSettings, CachingSigner, SkewMonitor};
 use hookgate_backend::delivery::Message;
 use hookgate_backend::queue::{EventQueue, QueueError, SendResult};
+use hookgate_batch::{BatchRules, Batcher};
 use hookgate_process::clock::Deadline;
-use tokio::sync::{mpsc, oneshot};
 
-use batch::{BatchSender, PendingMessage};
+use batch::{BatchSender, LeasedEntry, MessageBatcher};
 
 /// Returns whether an error means that the queue does not exist. The two SQS protocols use different codes for this.
 fn is_missing(error: &str) -> bool {
@@ -34,7 +33,7 @@ fn is_missing(error: &str) -> bool {
 }
 
 /// The capacity of the channel to the batch sender. When it is full, callers wait in their own tasks.
-const WAITING: usize = 4096;
+const MAX_QUEUED_MESSAGES: usize = 4096;
 
 /// The settings for sending to an SQS queue.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -72,10 +71,10 @@ pub struct SeparateQueue {
 pub struct SqsQueue {
     client: Client,
     url: String,
-    waiting: mpsc::Sender<PendingMessage>,
+    batcher: MessageBatcher,
     settings: SqsSettings,
     /// Batch senders, by URL, for previously configured queues that claim records still refer to.
-    recorded: Mutex<HashMap<String, mpsc::Sender<PendingMessage>>>,
+    recorded: Mutex<HashMap<String, MessageBatcher>>,
     /// The queues of `settings.separate`.
     separate: Vec<SqsQueue>,
 }
@@ -102,7 +101,7 @@ impl SqsQueue {
 
     fn for_url(client: &Client, settings: &SqsSettings, url: &str) -> Self {
         Self {
-            waiting: sender(client, settings, url),
+            batcher: spawn_batcher(client, settings, url),
             client: client.clone(),
             url: url.to_owned(),
             settings: settings.clone(),
@@ -116,60 +115,57 @@ impl SqsQueue {
         std::iter::once(self).chain(&self.separate)
     }
 
-    fn recorded(&self, url: &str) -> mpsc::Sender<PendingMessage> {
+    fn recorded(&self, url: &str) -> MessageBatcher {
         let mut recorded = self.recorded.lock().unwrap_or_else(PoisonError::into_inner);
         let waiting = recorded
             .entry(url.to_owned())
-            .or_insert_with(|| sender(&self.client, &self.settings, url));
+            .or_insert_with(|| spawn_batcher(&self.client, &self.settings, url));
         waiting.clone()
     }
 }
 
-/// Spawns a batch sender for the queue at `url`, and returns the channel that feeds it.
-fn sender(client: &Client, settings: &SqsSettings, url: &str) -> mpsc::Sender<PendingMessage> {
-    let (waiting, mut messages) = mpsc::channel(WAITING);
+/// Spawns a batch sender for the queue at `url`.
+fn spawn_batcher(client: &Client, settings: &SqsSettings, url: &str) -> MessageBatcher {
     let sender = Arc::new(BatchSender {
         client: client.clone(),
         url: url.to_owned(),
         timeout: settings.timeout,
     });
-    let batcher = Batcher::<PendingMessage> {
+    let rules = BatchRules::<LeasedEntry> {
+        capacity: MAX_QUEUED_MESSAGES,
+        max_calls: hookgate_aws::MAX_SQS_BATCH_ENTRIES,
         size: |message| message.entry.size,
         max_bytes: settings.max_bytes,
         max_in_flight: settings.batches,
         linger: settings.linger,
         ends_linger_when_idle: false,
     };
-    batcher.spawn(
-        move |context| messages.poll_recv(context),
-        move |batch| {
-            let sender = Arc::clone(&sender);
-            let batch: Vec<_> = batch.collect();
-            async move { sender.send(batch).await }
-        },
-    );
-    waiting
+    Batcher::spawn(rules, move |batch| {
+        let sender = Arc::clone(&sender);
+        async move { sender.send(batch).await }
+    })
 }
 
 async fn send(
-    waiting: &mpsc::Sender<PendingMessage>,
+    batcher: &MessageBatcher,
     message: &Message,
     lease: &Deadline,
 ) -> Result<SendResult, QueueError> {
-    let (result, sent) = oneshot::channel();
-    let entry = PendingMessage {
+    let entry = LeasedEntry {
         entry: record::to_entry(message),
         lease: lease.clone(),
-        result,
     };
-    let stopped_error = || QueueError::Ambiguous("the batch sender task has stopped".into());
-    waiting.send(entry).await.map_err(|_| stopped_error())?;
-    sent.await.map_err(|_| stopped_error())?
+    let stopped = || {
+        Err(QueueError::Ambiguous(
+            "the batch sender task has stopped".into(),
+        ))
+    };
+    batcher.call(entry).await.unwrap_or_else(stopped)
 }
 
 impl EventQueue for SqsQueue {
     async fn send(&self, message: &Message, lease: &Deadline) -> Result<SendResult, QueueError> {
-        send(&self.waiting, message, lease).await
+        send(&self.batcher, message, lease).await
     }
 
     async fn send_recorded(

@@ -7,7 +7,6 @@
 //! by then is therefore discarded (`TCP_USER_TIMEOUT`). The SDK's default HTTP client has no such limit, so
 //! [`AwsHttpClient`] replaces it.
 
-pub mod batch;
 pub mod blocking;
 mod connector;
 pub mod endpoint;
@@ -31,6 +30,9 @@ pub use endpoint::queue_region;
 pub use error::{CallFailure, failure, is_throttle};
 use hookgate_net::proxy::Proxy;
 pub use signer::CachingSigner;
+
+/// The maximum number of entries in a batch request (an SQS quota).
+pub const MAX_SQS_BATCH_ENTRIES: usize = 10;
 
 /// The lower bound of the SDK's operation timeout. Callers apply shorter timeouts to time-critical calls.
 const MIN_OPERATION_TIMEOUT: Duration = Duration::from_secs(5);

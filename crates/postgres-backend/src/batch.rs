@@ -1,19 +1,18 @@
 //! Runs one statement for all calls that are waiting, so that they share a round trip and a commit.
 //!
-//! A call waits only while other statements are running. Each statement runs in a task of its own, so a
-//! caller that gives up interrupts neither the other callers nor a slow search for the primary.
+//! A call waits only while other statements are running. A caller that gives up does not interrupt a slow search for the
+//! primary.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use hookgate_backend::store::StoreError;
-use tokio::sync::{Semaphore, mpsc, oneshot};
-use tokio::time::timeout;
+use hookgate_batch::{BatchRules, Batcher, PendingCall};
 use tokio_postgres::Row;
 
 use crate::client::{Client, Parameter, interrupted};
 
-/// The size at which a statement takes no further calls, so that it finishes well within its timeout.
+/// The maximum size of a statement with several calls, so that it finishes well within its timeout.
 const MAX_BYTES: usize = 4 << 20;
 
 /// One caller's input to a statement that returns one row for each call, in the same order.
@@ -38,67 +37,45 @@ pub(crate) trait Call: Sized + Send + Sync + 'static {
     }
 }
 
-/// A call, and the channel for its result.
-type Queued<C> = (C, oneshot::Sender<Result<Row, StoreError>>);
-
 /// Queues the calls of one statement.
-pub(crate) struct Batcher<C>(mpsc::Sender<Queued<C>>);
+pub(crate) struct BatchedStatement<C>(Batcher<C, Result<Row, StoreError>>);
 
-impl<C: Call> Batcher<C> {
-    /// Starts a task that runs up to `max_running` statements at a time, and ends when the batcher is dropped.
-    pub(crate) fn start(client: &Arc<Client>, statement: &str, max_running: u32) -> Self {
-        let (sender, mut receiver) = mpsc::channel(C::MAX_CALLS);
+impl<C: Call> BatchedStatement<C> {
+    /// Starts a task that runs up to `max_in_flight` statements at a time, and ends when this value is dropped.
+    pub(crate) fn start(client: &Arc<Client>, statement: &str, max_in_flight: usize) -> Self {
         let client = Arc::clone(client);
         let sql: Arc<str> = client.database.sql(statement).into();
-        let permits = Arc::new(Semaphore::new(max_running as usize));
-        tokio::spawn(async move {
-            while let Ok(permit) = Arc::clone(&permits).acquire_owned().await
-                && let Some(first) = receiver.recv().await
-            {
-                if !C::LINGER.is_zero() && receiver.len() + 1 < C::MAX_CALLS {
-                    drop(timeout(C::LINGER, permits.acquire_many(max_running - 1)).await);
-                }
-                let calls = fill_batch(first, &mut receiver);
-                let client = Arc::clone(&client);
-                let sql = Arc::clone(&sql);
-                tokio::spawn(async move {
-                    run(&client, &sql, calls).await;
-                    drop(permit);
-                });
-            }
-        });
-        Self(sender)
+        let rules = BatchRules {
+            capacity: C::MAX_CALLS,
+            max_calls: C::MAX_CALLS,
+            size: C::size,
+            max_bytes: MAX_BYTES,
+            max_in_flight,
+            linger: C::LINGER,
+            ends_linger_when_idle: true,
+        };
+        Self(Batcher::spawn(rules, move |batch| {
+            let client = Arc::clone(&client);
+            let sql = Arc::clone(&sql);
+            async move { run(&client, &sql, batch).await }
+        }))
     }
 
     pub(crate) async fn call(&self, call: C) -> Result<Row, StoreError> {
-        let (sender, reply) = oneshot::channel();
-        // If this fails, `sender` is dropped, which is reported below.
-        let _ = self.0.send((call, sender)).await;
-        reply.await.unwrap_or_else(|_| Err(interrupted()))
+        let result = self.0.call(call).await;
+        result.unwrap_or_else(|| Err(interrupted()))
     }
 }
 
-fn fill_batch<C: Call>(
-    first: Queued<C>,
-    receiver: &mut mpsc::Receiver<Queued<C>>,
-) -> Vec<Queued<C>> {
-    let mut bytes = first.0.size();
-    let mut calls = vec![first];
-    while calls.len() < C::MAX_CALLS
-        && bytes < MAX_BYTES
-        && let Ok(next) = receiver.try_recv()
-    {
-        bytes += next.0.size();
-        calls.push(next);
-    }
-    calls
-}
-
-async fn run<C: Call>(client: &Client, sql: &str, queued: Vec<Queued<C>>) {
+async fn run<C: Call>(
+    client: &Client,
+    sql: &str,
+    batch: Vec<PendingCall<C, Result<Row, StoreError>>>,
+) {
     let connection = client.connection().await;
-    let mut calls = Vec::with_capacity(queued.len());
-    let mut replies = Vec::with_capacity(queued.len());
-    for (call, reply) in queued {
+    let mut calls = Vec::with_capacity(batch.len());
+    let mut replies = Vec::with_capacity(batch.len());
+    for PendingCall { input: call, reply } in batch {
         if call.is_expired() {
             let _ = reply.send(Err(StoreError::Refused("the call has expired".into())));
         // A claim that nobody waits for any more would only make the provider's retry wait for its lease.

@@ -11,7 +11,7 @@ use hookgate_backend::{AcceptRequest, AcceptResult, AtomicAccept};
 use tokio::time::timeout;
 use tokio_postgres::types::Type;
 
-use crate::batch::{Batcher, Call};
+use crate::batch::{BatchedStatement, Call};
 use crate::client::{Parameter, milliseconds, parameter};
 use crate::queue::content::{self, EncodedMessage, MAX_MESSAGES};
 use crate::queue::{LINGER, MAX_WRITERS, PostgresQueue};
@@ -50,7 +50,7 @@ pub struct PostgresPair {
     pub store: Arc<PostgresStore>,
     /// The queue.
     pub queue: Arc<PostgresQueue>,
-    accepts: Batcher<AcceptCall>,
+    accepts: BatchedStatement<AcceptCall>,
 }
 
 impl PostgresPair {
@@ -61,7 +61,7 @@ impl PostgresPair {
             "SELECT * FROM {{schema}}.queue_accept($1, $2, $3, $4, $5, {window}, $6, $7::uuid[])"
         );
         Self {
-            accepts: Batcher::start(&queue.client, &accept, MAX_WRITERS),
+            accepts: BatchedStatement::start(&queue.client, &accept, MAX_WRITERS),
             store: Arc::new(PostgresStore::beside_queue(Arc::clone(&queue.client))),
             queue: Arc::new(queue),
         }

@@ -18,7 +18,7 @@ use hookgate_process::clock::Deadline;
 use hookgate_process::clock::skew::ClockSkew;
 use tokio_postgres::Row;
 
-use crate::batch::{Batcher, Call};
+use crate::batch::{BatchedStatement, Call};
 use crate::client::{Client, Parameter, milliseconds};
 use crate::inspect;
 use content::{EncodedMessage, MAX_MESSAGES};
@@ -28,7 +28,7 @@ use position::{Positions, StoredPositions};
 const LOG_TARGET: &str = "hookgate::queue::postgres";
 
 /// The number of statements that add messages at the same time. With more, batches are smaller and cost more per message.
-pub(crate) const MAX_WRITERS: u32 = 2;
+pub(crate) const MAX_WRITERS: usize = 2;
 
 /// See [`Call::LINGER`]. A statement costs the server about as much as five of its messages.
 pub(crate) const LINGER: Duration = Duration::from_millis(4);
@@ -72,7 +72,7 @@ impl Call for SendCall {
 pub struct PostgresQueue {
     pub(crate) client: Arc<Client>,
     policy: QueuePolicy,
-    sends: Batcher<SendCall>,
+    sends: BatchedStatement<SendCall>,
     positions: Positions,
     /// Started by the first use, so that commands that only inspect the queue delete nothing.
     maintenance: OnceLock<Maintenance>,
@@ -92,7 +92,7 @@ impl PostgresQueue {
         let send =
             format!("SELECT unnest({{schema}}.queue_send($1, $2, $3, $4, $5, {window}, NULL))");
         Self {
-            sends: Batcher::start(&client, &send, MAX_WRITERS),
+            sends: BatchedStatement::start(&client, &send, MAX_WRITERS),
             client,
             policy,
             positions: Positions::default(),

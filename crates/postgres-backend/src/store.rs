@@ -23,7 +23,7 @@ use tokio_postgres::Row;
 use tokio_postgres::types::Type;
 use tokio_util::task::AbortOnDropHandle;
 
-use crate::batch::{Batcher, Call};
+use crate::batch::{BatchedStatement, Call};
 use crate::client::{Client, Parameter, parameter};
 use crate::inspect;
 use row::Reply;
@@ -57,9 +57,9 @@ async fn execute(
 /// A claim store in a PostgreSQL database.
 pub struct PostgresStore {
     client: Arc<Client>,
-    claims: Batcher<String>,
-    settlements: Batcher<String>,
-    lookups: Batcher<String>,
+    claims: BatchedStatement<String>,
+    settlements: BatchedStatement<String>,
+    lookups: BatchedStatement<String>,
     /// Started by the first claim, so that commands that only inspect the store delete nothing.
     expiry: OnceLock<AbortOnDropHandle<()>>,
 }
@@ -79,7 +79,7 @@ impl PostgresStore {
     fn with_client(client: Arc<Client>, lookup: &str) -> Self {
         let start = |statement, max_running| {
             let statement = [statements::PREFIX, statement].concat();
-            Batcher::start(&client, &statement, max_running)
+            BatchedStatement::start(&client, &statement, max_running)
         };
         // With the default of 10 connections, two remain for all other statements.
         Self {

@@ -3,9 +3,9 @@
 
 use std::time::Duration;
 
-use hookgate_aws::batch::Batcher;
+use hookgate_batch::{BatchRules, Batcher};
 use hookgate_delivery::broker::BrokerError;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::Semaphore;
 
 /// The maximum time that a batch waits for more entries. A batch waits only while another request is in flight.
 const LINGER: Duration = Duration::from_millis(1);
@@ -13,9 +13,8 @@ const LINGER: Duration = Duration::from_millis(1);
 /// The result for one entry of a batch.
 pub(crate) type EntryResult = Result<(), BrokerError>;
 
-/// Batches calls of one SQS operation. The channel is unbounded, but never holds more entries than there are messages
-/// in flight.
-pub(crate) struct BatchedOperation<T>(mpsc::UnboundedSender<(T, oneshot::Sender<EntryResult>)>);
+/// Batches calls of one SQS operation.
+pub(crate) struct BatchedOperation<T>(Batcher<T, EntryResult>);
 
 impl<T: Send + 'static> BatchedOperation<T> {
     /// Spawns the task that sends batches. `send` must return one result per entry, in the same order.
@@ -23,36 +22,32 @@ impl<T: Send + 'static> BatchedOperation<T> {
     where
         F: Future<Output = Vec<EntryResult>> + Send + 'static,
     {
-        let (sender, mut calls) = mpsc::unbounded_channel();
-        let batcher = Batcher::<(T, oneshot::Sender<EntryResult>)> {
+        let rules = BatchRules {
+            // There are never more calls than messages in flight.
+            capacity: Semaphore::MAX_PERMITS,
+            max_calls: hookgate_aws::MAX_SQS_BATCH_ENTRIES,
             size: |_| 0,
             max_bytes: usize::MAX,
             max_in_flight: usize::MAX,
             linger: LINGER,
             ends_linger_when_idle: true,
         };
-        batcher.spawn(
-            move |context| calls.poll_recv(context),
-            move |batch| {
-                let (entries, callers): (Vec<_>, Vec<_>) = batch.unzip();
-                let results = send(entries);
-                async move {
-                    for (caller, result) in callers.into_iter().zip(results.await) {
-                        let _ = caller.send(result);
-                    }
+        Self(Batcher::spawn(rules, move |batch| {
+            let calls = batch.into_iter().map(|call| (call.input, call.reply));
+            let (entries, replies): (Vec<_>, Vec<_>) = calls.unzip();
+            let results = send(entries);
+            async move {
+                for (reply, result) in replies.into_iter().zip(results.await) {
+                    let _ = reply.send(result);
                 }
-            },
-        );
-        Self(sender)
+            }
+        }))
     }
 
     /// Adds an entry to the next batch and waits for the entry's result.
     pub async fn call(&self, entry: T) -> EntryResult {
-        let (caller, receiver) = oneshot::channel();
-        let _ = self.0.send((entry, caller));
-        receiver
-            .await
-            .unwrap_or_else(|_| Err(BrokerError::Unavailable("no response".into())))
+        let result = self.0.call(entry).await;
+        result.unwrap_or_else(|| Err(BrokerError::Unavailable("no response".into())))
     }
 }
 

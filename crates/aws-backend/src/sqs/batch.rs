@@ -11,8 +11,8 @@ use aws_sdk_sqs::operation::send_message_batch::SendMessageBatchOutput;
 use aws_sdk_sqs::types::BatchResultErrorEntry;
 use hookgate_aws::{self as aws, CallFailure};
 use hookgate_backend::queue::{QueueError, SendResult};
+use hookgate_batch::{Batcher, PendingCall};
 use hookgate_process::clock::Deadline;
-use tokio::sync::oneshot;
 use tokio::time::timeout;
 
 use super::record::SendEntry;
@@ -30,12 +30,15 @@ const PER_ENTRY_ERROR_CODES: [&str; 6] = [
     "UnsupportedOperation",
 ];
 
-/// A message that is waiting to be sent in a batch.
-pub(super) struct PendingMessage {
+/// A message, and the time until which its owner may send it.
+pub(super) struct LeasedEntry {
     pub(super) entry: SendEntry,
     pub(super) lease: Deadline,
-    pub(super) result: oneshot::Sender<Result<SendResult, QueueError>>,
 }
+
+pub(super) type MessageBatcher = Batcher<LeasedEntry, Result<SendResult, QueueError>>;
+
+type PendingMessage = PendingCall<LeasedEntry, Result<SendResult, QueueError>>;
 
 pub(super) struct BatchSender {
     pub(super) client: Client,
@@ -70,10 +73,10 @@ impl BatchSender {
     /// Sends one batch request and reports the result to each message's delivery. If SQS rejects the whole request,
     /// returns the batch to the caller instead.
     async fn attempt(&self, batch: Vec<PendingMessage>) -> Option<BatchFailure> {
-        let leases = batch.iter().map(|waiting| &waiting.lease);
+        let leases = batch.iter().map(|waiting| &waiting.input.lease);
         let fence = LeaseFence(leases.min_by_key(|lease| lease.remaining())?.clone());
         let entries = batch.iter().enumerate();
-        let entries = entries.filter_map(|(index, waiting)| waiting.entry.request(index));
+        let entries = entries.filter_map(|(index, waiting)| waiting.input.entry.request(index));
         let request = self
             .client
             .send_message_batch()
@@ -96,7 +99,11 @@ impl BatchSender {
         };
         match aws::failure(&error) {
             // An expired lease stopped the whole request. The messages whose leases are still valid can be retried.
-            CallFailure::Rejected(_) if batch.iter().any(|waiting| !waiting.lease.is_running()) => {
+            CallFailure::Rejected(_)
+                if batch
+                    .iter()
+                    .any(|waiting| !waiting.input.lease.is_running()) =>
+            {
                 let others = drop_expired(batch);
                 reply_to_all(others, || {
                     QueueError::Busy(
@@ -131,15 +138,15 @@ struct BatchFailure {
 fn drop_expired(batch: Vec<PendingMessage>) -> Vec<PendingMessage> {
     let (running, expired): (Vec<_>, Vec<_>) = batch
         .into_iter()
-        .filter(|waiting| !waiting.result.is_closed())
-        .partition(|waiting| waiting.lease.is_running());
+        .filter(|waiting| !waiting.reply.is_closed())
+        .partition(|waiting| waiting.input.lease.is_running());
     reply_to_all(expired, || QueueError::LeaseEnded);
     running
 }
 
 fn reply_to_all(batch: Vec<PendingMessage>, error: impl Fn() -> QueueError) {
     for waiting in batch {
-        let _ = waiting.result.send(Err(error()));
+        let _ = waiting.reply.send(Err(error()));
     }
 }
 
@@ -149,7 +156,9 @@ fn reply_to_each(batch: Vec<PendingMessage>, output: &SendMessageBatchOutput) {
         let succeeded = output.successful().iter().find(|entry| entry.id() == id);
         let failed = output.failed().iter().find(|entry| entry.id() == id);
         let sent = match (succeeded, failed) {
-            (Some(succeeded), _) if waiting.entry.is_understood(succeeded) => Ok(SendResult::Held),
+            (Some(succeeded), _) if waiting.input.entry.is_understood(succeeded) => {
+                Ok(SendResult::Held)
+            }
             (Some(_), _) => {
                 tracing::error!(
                     target: LOG_TARGET,
@@ -164,7 +173,7 @@ fn reply_to_each(batch: Vec<PendingMessage>, output: &SendMessageBatchOutput) {
                 "the SQS response has no result for the message".into(),
             )),
         };
-        let _ = waiting.result.send(sent);
+        let _ = waiting.reply.send(sent);
     }
 }
 

@@ -16,7 +16,7 @@ use tokio_postgres::types::Type;
 use tokio_util::sync::CancellationToken;
 
 use super::{LINGER, LOG_TARGET, PostgresQueue, content};
-use crate::batch::{Batcher, Call};
+use crate::batch::{BatchedStatement, Call};
 use crate::client::{Parameter, milliseconds, parameter, reason};
 
 /// The pause after the first receive that finds nothing. Each further one doubles it.
@@ -28,7 +28,7 @@ const MAX_PAUSE: Duration = Duration::from_millis(100);
 const MAX_DEAD_LETTER_PAUSE: Duration = Duration::from_secs(1);
 
 /// The number of statements that delete messages or extend leases at the same time.
-const MAX_UPDATERS: u32 = 2;
+const MAX_UPDATERS: usize = 2;
 
 const RECEIVE: &str = "SELECT * FROM {schema}.queue_receive($1, $2, $3, $4, $5, $6, $7)";
 
@@ -99,7 +99,7 @@ pub struct PostgresBroker {
     queue: Arc<PostgresQueue>,
     id: QueueId,
     visibility: Duration,
-    updates: Batcher<UpdateCall>,
+    updates: BatchedStatement<UpdateCall>,
     poll: Mutex<PollState>,
     /// Ends a pause, because this worker has released a key that has more messages.
     released: Notify,
@@ -115,7 +115,7 @@ impl PostgresBroker {
         );
         queue.start_maintenance();
         Self {
-            updates: Batcher::start(&queue.client, &update, MAX_UPDATERS),
+            updates: BatchedStatement::start(&queue.client, &update, MAX_UPDATERS),
             queue,
             id,
             visibility,
